@@ -40,6 +40,11 @@ pub trait Node: Send + Sync + 'static {
     fn is_cut_off(&self) -> bool {
         false
     }
+
+    /// The cluster version, as far as the node knows it.
+    fn cluster_version(&self) -> base::ClusterVersion {
+        base::ClusterVersion::LATEST
+    }
 }
 
 /// A database whose requests go to `node`.
@@ -124,7 +129,7 @@ impl Backend for Link {
         keys: KeyRange,
         limit: usize,
         timeout: Duration,
-    ) -> Later<Result<Option<Page>, Error>> {
+    ) -> Later<Result<Page, Error>> {
         self.later(|link| reads::scan_backward(link, bucket, keys, limit, timeout))
     }
 
@@ -190,6 +195,10 @@ impl Backend for Link {
 
     fn is_cut_off(&self) -> bool {
         self.node.is_cut_off()
+    }
+
+    fn cluster_version(&self) -> base::ClusterVersion {
+        self.node.cluster_version()
     }
 
     fn logs(&self) -> &dyn handle::db::log::LogBackend {

@@ -5,7 +5,7 @@ use crate::{Link, covering_prefix, failed, unexpected};
 use api::leaderless::Ask;
 use api::watch::{self, KeyChange, Seen, Watch, Watched};
 use api::{Call, Reply};
-use base::{Bytes, Failure, KeyRange, Refusal, ShardId};
+use base::{Bytes, KeyRange, ShardId};
 use handle::db::{Bucket, Change, Changes, Error, Page, Position, Shard, Version, Versioned};
 use state::keyspace::row::{Kind, Row};
 use state::keyspace::sharded::is_sharded;
@@ -59,16 +59,12 @@ pub async fn scan_backward(
     range: KeyRange,
     limit: usize,
     timeout: Duration,
-) -> Result<Option<Page>, Error> {
+) -> Result<Page, Error> {
     let Some(bucket) = find(&link, &bucket, timeout).await? else {
-        return Ok(Some(Page::default()));
+        return Ok(Page::default());
     };
     let walk = Walk::Reverse { range, count: limit as u64, goes_on: false };
-    match link.node.call(Call::Walk(WalkRequest { bucket, walk }), timeout).await {
-        Ok(reply) => page(reply).map(Some),
-        Err(Failure::Refused(Refusal::Unsupported(_))) => Ok(None),
-        Err(failure) => Err(link.error(failure)),
-    }
+    page(link.call(Call::Walk(WalkRequest { bucket, walk }), timeout).await?)
 }
 
 pub async fn shards(

@@ -65,9 +65,9 @@ pub enum Ask {
     /// Say these events of keys from now on, if nobody set others later than at this time of the wall
     /// clock, in milliseconds.
     Events(Events, u64),
-    /// Which steps of this trace they took. Only asked of nodes that know it: apply level 7.
+    /// Which steps of this trace they took.
     Trace(u128),
-    /// Which copies of shards they have. Versions before [`TakeOver`] understand neither, and end the link.
+    /// Which copies of shards they have.
     Leaderless,
     /// That copies go on without lost ones. Answered by how many did.
     TakeOver(TakeOver),

@@ -308,6 +308,8 @@ pub struct Status {
     pub incarnation: Incarnation,
     /// The version of the binary.
     pub version: String,
+    /// The release whose formats the cluster uses, once all its nodes have registered.
+    pub cluster_version: Option<base::ClusterVersion>,
     /// Milliseconds since the node started.
     pub uptime_ms: u64,
     /// Every node of the cluster as this one sees it.
@@ -333,6 +335,25 @@ pub struct Status {
     pub memtables_full: bool,
     /// Ids that it made.
     pub ids: IdCounts,
+}
+
+impl Status {
+    /// The state of an upgrade that is not finalized, and what the operator can do next.
+    pub fn upgrade(&self) -> Option<(String, &'static str)> {
+        let version = self.cluster_version.filter(|it| *it < base::ClusterVersion::LATEST)?;
+        let outdated = self.nodes.iter().filter(|node| node.is_outdated);
+        let outdated = Vec::from_iter(outdated.map(|node| node.node.to_string())).join(", ");
+        Some(match outdated.is_empty() {
+            true => (
+                format!("the upgrade is not finalized, so nodes can go back to {version}"),
+                "when you are sure of the new release, run: underpin upgrade finalize",
+            ),
+            false => (
+                format!("the upgrade is under way, and {version} still runs on {outdated}"),
+                "upgrade the remaining nodes, one at a time",
+            ),
+        })
+    }
 }
 
 /// Ids that a node made for clients since it started, and what clocks did to them.
@@ -367,6 +388,8 @@ pub struct NodeStatus {
     pub zone: String,
     /// Whether it was heard of within a support period. This node itself: always.
     pub live: bool,
+    /// Whether it ran the previous release when it was last reached.
+    pub is_outdated: bool,
     /// The wall clock's offset against this node's, in milliseconds.
     pub clock_offset_ms: Option<i64>,
 }

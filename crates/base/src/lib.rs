@@ -14,6 +14,7 @@ pub mod log;
 pub mod quota;
 pub mod random;
 pub mod time;
+pub mod version;
 
 pub use failure::{Failure, MetaRefusal, NotDone, Refusal};
 pub use id::{ClusterId, ConnId, Incarnation, NodeId, ReplicaId, ShardId};
@@ -21,5 +22,6 @@ pub use key::{Key, KeyRange};
 pub use log::{Entry, EntryKind, HardState, Index, LogStart, Membership, Stamp, Term};
 pub use random::Random;
 pub use time::{Mono, Time, Wall};
+pub use version::ClusterVersion;
 
 pub use bytes::Bytes;

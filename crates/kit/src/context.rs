@@ -9,7 +9,7 @@ use crate::service::{Action, Service};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
 use base::Bytes;
-use handle::db::{Bucket, Database};
+use handle::db::{Bucket, ClusterVersion, Database};
 use handle::peers::{Node, Peers, Transport};
 use handle::{Later, World};
 use resources::{Request, Resources, Running};
@@ -144,6 +144,11 @@ impl Context {
     /// then, with the error that makes the protocol's clients try another node.
     pub fn is_cut_off(&self) -> bool {
         self.database().is_cut_off()
+    }
+
+    /// Check this before you store or send anything that the previous release cannot read.
+    pub fn cluster_version(&self) -> ClusterVersion {
+        self.database().cluster_version()
     }
 
     /// Whether a planned stop of this node has begun.

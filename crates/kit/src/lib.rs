@@ -47,6 +47,7 @@ pub mod testing;
 mod users;
 mod verifier;
 
+pub use ::handle::db::ClusterVersion;
 pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};

@@ -327,15 +327,6 @@ impl Write {
         matches!(self, Write::Append(_) | Write::AppendAt(..) | Write::Rewrite(_))
     }
 
-    /// Turns it into a write without a condition, which nodes of earlier versions can apply.
-    pub fn drop_condition(&mut self) {
-        match self {
-            Write::ConfigureAt(_, config) => *self = Write::Configure(*config),
-            Write::AppendAt(_, append) => *self = Write::Append(append.clone()),
-            _ => {}
-        }
-    }
-
     /// Rejects a write that no log would take, before it is replicated.
     pub fn check(&self) -> Result<(), Rejection> {
         match self {

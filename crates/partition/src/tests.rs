@@ -122,11 +122,9 @@ fn delayed_older_settings_delete_nothing() {
 fn a_batch_for_one_offset_is_stored_there_or_nowhere() {
     let log = &mut MemoryLog::default();
     let batch = Append { body: "a".into(), count: 1, time: None, producer: None };
-    let mut write = Write::AppendAt(0, batch);
+    let write = Write::AppendAt(0, batch);
     assert_eq!(offset(log, &write), Ok(0));
     assert!(matches!(offset(log, &write), Err(Rejection::OutOfRange(Bounds { end: 1, .. }))));
-    write.drop_condition();
-    assert_eq!(offset(log, &write), Ok(1));
 }
 
 #[test]

@@ -210,6 +210,11 @@ impl Cluster {
         self.metrics.cut_off.get() > 0
     }
 
+    /// The cluster version, as far as the node knows it.
+    pub fn cluster_version(&self) -> base::ClusterVersion {
+        crate::version::published(&self.metrics)
+    }
+
     /// What the node counts.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics

@@ -51,6 +51,7 @@ mod service_calls;
 mod socket;
 mod streams;
 pub mod usage;
+mod version;
 
 pub use clock::ClockTest;
 pub use cluster::{Cluster, LinkStatus};

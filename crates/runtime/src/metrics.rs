@@ -174,6 +174,8 @@ pub struct Metrics {
     pub tunnels_carried: Gauge,
     /// 1 while the node is cut off from the majority.
     pub cut_off: Gauge,
+    /// The apply level of the cluster version.
+    pub cluster_version: Gauge,
     /// Syncs of the log.
     pub log_syncs: Counter,
     /// How long a write of the log and its sync took.

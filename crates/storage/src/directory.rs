@@ -1,7 +1,7 @@
 //! A data directory: whose it is, and that only one process works in it.
 //!
 //! ```text
-//! identity     who the node is; written last by `underpin format`, never changed
+//! identity     who the node is; written last by `underpin format`
 //! started      exists once a process has run here
 //! lock         held by the process that runs here
 //! wal/         the write-ahead log
@@ -35,8 +35,11 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// The format of the directory that this version writes and knows.
-pub const DIRECTORY_FORMAT: u32 = 1;
+/// The format of a directory that the previous release may open too. A new one has it, since its
+/// node may join a cluster that can still be rolled back.
+const PREVIOUS_FORMAT: u32 = 1;
+/// The format of a directory whose cluster has finalized the upgrade to this release.
+const DIRECTORY_FORMAT: u32 = 2;
 /// Where the tables are, below the data directory.
 pub const TABLES_DIRECTORY: &str = "tables";
 
@@ -200,7 +203,7 @@ pub fn format_disk(
     identity: &Identity,
     wal: &WalOptions,
 ) -> Result<(), DirectoryError> {
-    let content = encode(identity)?;
+    let content = encode(identity, PREVIOUS_FORMAT)?;
     unformatted(disk)?;
     Wal::create(disk, wal)?;
     let path = disk.describe(IDENTITY);
@@ -238,14 +241,24 @@ pub fn start(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
     let doing = || io_error(format!("writing {path}"));
     let first = !disk.list("").map_err(doing())?.iter().any(|name| name == STARTED);
     if first {
-        let content = format!("{MAGIC} {DIRECTORY_FORMAT}\n");
+        let content = format!("{MAGIC} {PREVIOUS_FORMAT}\n");
         disk.replace_file(STARTED, content.as_bytes()).map_err(doing())?;
     }
     Ok(first)
 }
 
-fn encode(identity: &Identity) -> Result<String, DirectoryError> {
-    let mut text = format!("{MAGIC} {DIRECTORY_FORMAT}\n");
+/// Raises the directory's format, so that earlier releases refuse to open it.
+pub fn finalize(disk: &mut dyn Disk) -> Result<(), DirectoryError> {
+    let content = encode(&read(disk)?, DIRECTORY_FORMAT)?;
+    if disk.read_file(IDENTITY).is_ok_and(|stored| stored == content.as_bytes()) {
+        return Ok(());
+    }
+    let doing = format!("writing {}", disk.describe(IDENTITY));
+    disk.replace_file(IDENTITY, content.as_bytes()).map_err(io_error(doing))
+}
+
+fn encode(identity: &Identity, format: u32) -> Result<String, DirectoryError> {
+    let mut text = format!("{MAGIC} {format}\n");
     text += &format!("cluster {}\n", identity.cluster);
     text += &format!("node {}\n", identity.node.0);
     text += &format!("incarnation {}\n", identity.incarnation);
@@ -271,7 +284,7 @@ fn decode(path: &str, content: &[u8]) -> Result<Identity, DirectoryError> {
     let first = text.lines().next().unwrap_or_default();
     let format = first.strip_prefix(MAGIC).and_then(|number| number.trim().parse::<u32>().ok());
     let seen = format.ok_or_else(|| damaged("\"underpin directory\" and a number", first))?;
-    if seen != DIRECTORY_FORMAT {
+    if !(PREVIOUS_FORMAT..=DIRECTORY_FORMAT).contains(&seen) {
         let path = path.to_owned();
         return Err(DirectoryError::Format { path, known: DIRECTORY_FORMAT, seen });
     }

@@ -6,7 +6,7 @@ use crate::services::hooks::{WithBackupHooks, all_backup_hooks};
 use crate::{
     bench, bucket, certificates, completions, config_command, dev, format, health, id, import,
     init, kv, levels, lock, manual, node_command, rebalance, recover, replicas, report, ring,
-    server, shard, status, traces, tree, users,
+    server, shard, status, traces, tree, upgrade, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use sql::saved_binlog;
@@ -56,6 +56,8 @@ enum Noun {
     Export(redis::Export),
     #[command(subcommand)]
     Node(node_command::Verb),
+    #[command(subcommand)]
+    Upgrade(upgrade::Verb),
     Recover(recover::Args),
     #[command(subcommand)]
     Kv(kv::Verb),
@@ -174,6 +176,7 @@ fn run(noun: Noun) -> Done {
         Noun::Import(args) => import::run(&args),
         Noun::Export(args) => redis::export(&args),
         Noun::Node(verb) => node_command::run(&verb),
+        Noun::Upgrade(verb) => upgrade::run(&verb),
         Noun::Recover(args) => recover::run(&args),
         Noun::Kv(verb) => kv::run(&verb),
         Noun::Bucket(verb) => bucket::run(&verb),

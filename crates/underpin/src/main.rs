@@ -47,6 +47,7 @@ mod status;
 mod traces;
 mod tree;
 mod tuning;
+mod upgrade;
 mod users;
 mod version;
 

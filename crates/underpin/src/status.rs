@@ -106,6 +106,10 @@ fn text(status: &Value) -> String {
     if status["disk_full"] == true {
         out.push_str("Disk     full: writes are refused until some is free\n");
     }
+    if let upgrade @ Value::Object(_) = &status["upgrade"] {
+        let (what, help) = (word(&upgrade["what"]), word(&upgrade["do"]));
+        out.push_str(&format!("Upgrade  {what}\n         {help}\n"));
+    }
     out.push_str(&format!(
         "Waiting  {} requests   Memory  {}\n\n",
         status["requests_waiting"],

@@ -33,6 +33,7 @@ pub fn among(config: &Config, nodes: u64) -> Tuning {
     node.flush_log_bytes = config.number("storage.flush_log_bytes");
     disk.tables.compresses = config.compresses_tables;
     node.liveness.support_ns = ns("raft.support_ms");
+    node.holds_upgrade = config.holds_upgrade;
     node.raft.lease_reads = config.lease_reads;
     node.raft.election_ns_min = ns("raft.election_ms");
     node.raft.election_ns_max = node.raft.election_ns_min * 5 / 2;

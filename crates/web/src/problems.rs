@@ -51,6 +51,7 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
                  automatically";
         found.push(problem(true, format!("the disk of {node} is full"), help));
     }
+    found.extend(status.upgrade().map(|(what, help)| problem(false, what, help)));
     if status.memtables_full {
         let what = format!("the disk of {node} does not keep up, so writes are refused for now");
         found.push(problem(true, what, "write less at a time, or give it a faster disk"));

@@ -17,7 +17,6 @@
 //! | `degraded` | lists the objects that lack redundancy |
 //! | `peers`, `disks` | connect the chunk store to the other nodes and to this node's disks |
 //! | `health` | its probe, and its objections to a stop and to readiness |
-//! | `upgrade` | holds features back until all nodes have them |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
 
 mod backup;
@@ -39,7 +38,6 @@ mod s3;
 mod settings;
 #[cfg(test)]
 mod simulation;
-mod upgrade;
 
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
@@ -94,8 +92,9 @@ fn start(context: &Context) -> Result<Started, String> {
     pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
-    let upgrade = upgrade::Upgrade::start(context, &namespace);
-    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics, upgrade });
+    // Nodes of 0.2 store locks and ACLs only once every node has answered with this format of rows.
+    context.peers().named("files-format").serve(|_, _| async { bytes::Bytes::from_static(&[2]) });
+    let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
     Ok(Started {
         http: routes::routes(front.clone()),
         streams: vec![(S3.name, s3::connection::handler(front))],

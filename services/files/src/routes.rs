@@ -252,9 +252,6 @@ async fn restore_rows(State(front): State<Front>, request: Request) -> Result<Re
             Error::new(Code::InvalidArgument, why)
         })?);
     }
-    if rows.iter().any(Restored::is_extended) {
-        front.api.upgrade.require().await?;
-    }
     let replaces = !head.headers.contains_key(header::IF_NONE_MATCH);
     let taken = front.api.namespace.restore(&rows, replaces).await?;
     Ok(match taken.is_empty() {

@@ -13,7 +13,7 @@
 //! | `m` length, queue, position | a message of a [queue](crate::queue) |
 //! | `n` name | the last id of a counter |
 //! | `o` queue | the cursor of its reader |
-//! | `q` | present once every node knows queues |
+//! | `q` | present once a queue has been used |
 //! | `s` holder, index | a chunk of a large transaction that is not applied yet, or its [`Progress`] |
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |

@@ -1,6 +1,4 @@
 //! The calls that every node answers, whether or not it runs the manager.
-//!
-//! They have a handler of their own. A node of an earlier version lacks it, and so fails the call.
 
 use crate::branch::Locks;
 use crate::client::Client;
@@ -24,7 +22,7 @@ pub enum NodeRequest {
     Identify,
     /// The manager of this epoch takes over. Answered with a [`Report`].
     Report { epoch: u64 },
-    /// The same as `Identify`, but only nodes that know the lanes answer it.
+    /// The same as `Identify`. A manager of 0.2 asks this before it opens the lanes.
     KnowsLanes,
     /// Answered with a spilled lock of a holder for each target that conflicts with any.
     Conflicts { holder: HolderId, targets: Vec<Target>, mode: Mode, backward: bool },
@@ -110,11 +108,6 @@ pub async fn ask_all<T: Field>(
     let answers = join_all(Vec::from_iter(calls)).await.into_iter();
     let answers = answers.map(|answer| T::decode(answer.ok()?).ok());
     nodes.iter().map(|node| node.id).zip(answers).collect()
-}
-
-/// Whether every node answers a request for its number.
-pub async fn all_answer(peers: &Peers, request: NodeRequest, timeout: Duration) -> bool {
-    ask_all::<u64>(peers, request, timeout).await.iter().all(|(_, answer)| answer.is_some())
 }
 
 /// The nodes that answer, by the numbers of their clients.

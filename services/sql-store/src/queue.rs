@@ -66,8 +66,7 @@ impl Queue {
         Ok(db.get(&BUCKET, QUEUES_ENABLED).await?.is_some())
     }
 
-    /// Records that every node knows queues. A manager of an earlier version would store a message
-    /// as a row that nobody reads.
+    /// Records that queues are in use, so that the nodes deliver their messages.
     pub async fn enable(db: &Database) -> Result<(), Error> {
         db.set(&BUCKET, QUEUES_ENABLED, vec![1]).await
     }

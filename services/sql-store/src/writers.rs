@@ -32,16 +32,6 @@ impl Writers {
                 let first = first.map(|(at, range)| (at as usize, layout::plain_range(&range)));
                 Ok(Writers { first, timestamp })
             }
-            // The manager of an earlier version does not know this request. It can only tell
-            // whether there is any writer, which may then be in the first range.
-            Reply::Failed(_) => match Writers::wait(txn, ranges, Wait::No).await {
-                Ok(timestamp) => Ok(Writers { first: None, timestamp }),
-                Err(Error::WouldWait) => {
-                    let first = ranges.first().map(|range| (0, range.clone()));
-                    Ok(Writers { first, timestamp: Writers::wait(txn, &[], Wait::No).await? })
-                }
-                Err(error) => Err(error),
-            },
             other => Err(other.into_error()),
         }
     }

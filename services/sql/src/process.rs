@@ -8,12 +8,11 @@ use futures_util::future::join_all;
 use handle::peers::Peers;
 use kit::resources;
 use serde::{Deserialize, Serialize};
-use sql_query::revision::REVISION;
 use sql_store::{Isolation, Transaction};
 use sql_types::{Error, Result};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -29,23 +28,8 @@ pub const BINLOG_DUMP: &str = "Binlog Dump";
 /// How much of it `underpin top` gets.
 const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// What a node answers when it is asked for its revision. It rises with each release that stores
-/// something which an earlier one must not meet. A new [`REVISION`] takes the next of these numbers.
-pub const RELEASE: u32 = 15;
-/// The first release with stored programs, FULLTEXT indexes, partitions, roles and topics as tables.
-pub const PROGRAMS_RELEASE: u32 = 7;
-/// The first release with spatial types.
-pub const SPATIAL_RELEASE: u32 = 8;
-/// The first release with CREATE VIEW, RELOAD and the dynamic privileges as rules of their own.
-pub const NARROW_PRIVILEGES_RELEASE: u32 = 8;
-/// The first release that is known to stop forwarding writes when a promotion begins.
-pub const PARTING_RELEASE: u32 = 9;
-const _: () = assert!(RELEASE >= REVISION);
-/// Asks a node for its revision. Earlier releases answer `null`.
-const REVISION_REQUEST: Bytes = Bytes::from_static(b"revision");
-/// Asks a node whether it knows rebuilds. Earlier releases answer `null`.
-const REBUILDS_REQUEST: Bytes = Bytes::from_static(b"rebuilds");
-const YES: Bytes = Bytes::from_static(b"true");
+/// What nodes of 0.2 ask before they use a feature, and the answers that they expect.
+const QUESTIONS_OF_0_2: [(&str, &str); 2] = [("revision", "15"), ("rebuilds", "true")];
 
 /// One session.
 pub struct Process {
@@ -266,10 +250,6 @@ impl Process {
 pub struct Processes {
     peers: Peers,
     table: Mutex<Table>,
-    /// Set once every node has said that it knows rebuilds.
-    all_know_rebuilds: AtomicBool,
-    /// A release that all nodes have been seen to have. There is no downgrade afterwards.
-    common_release: AtomicU32,
 }
 
 #[derive(Default)]
@@ -288,15 +268,11 @@ enum Request {
 impl Processes {
     /// An empty list that answers the other nodes.
     pub fn start(peers: Peers) -> Arc<Processes> {
-        let (table, all_know_rebuilds, common_release) = Default::default();
-        let processes =
-            Arc::new(Processes { peers: peers.clone(), table, all_know_rebuilds, common_release });
+        let processes = Arc::new(Processes { peers: peers.clone(), table: Mutex::default() });
         let weak = Arc::downgrade(&processes);
         peers.serve(move |_, request| {
-            if request == REVISION_REQUEST {
-                return std::future::ready(Bytes::from(RELEASE.to_string()));
-            } else if request == REBUILDS_REQUEST {
-                return std::future::ready(YES);
+            if let Some((_, answer)) = QUESTIONS_OF_0_2.iter().find(|(it, _)| request == *it) {
+                return std::future::ready(Bytes::from(*answer));
             }
             let request = serde_json::from_slice(&request).ok().zip(weak.upgrade());
             let rows = request.map(|(request, processes)| processes.answer(&request));
@@ -358,54 +334,6 @@ impl Processes {
     pub async fn kill(&self, id: u32, query_only: bool, owner: Option<&[u8]>) -> bool {
         let request = Request::Kill { id, query_only, owner: owner.map(<[u8]>::to_vec) };
         !self.ask(&request, |node| node % NODES == u64::from(id >> COUNTER_BITS)).await.is_empty()
-    }
-
-    /// Whether all nodes are of this release or a later one. To learn that, all must answer.
-    pub async fn all_nodes_have(&self, release: u32) -> bool {
-        if self.common_release.load(Relaxed) >= release {
-            return true;
-        }
-        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
-        if nodes.is_empty() || nodes.iter().any(|node| !node.alive) {
-            return false;
-        }
-        let others = nodes.iter().filter(|node| node.id != own);
-        let calls: Vec<_> =
-            others.map(|node| self.peers.call(node.id, REVISION_REQUEST, CALL_TIMEOUT)).collect();
-        let answers = join_all(calls).await.into_iter();
-        let releases =
-            answers.map(|it| serde_json::from_slice(&it.unwrap_or_default()).unwrap_or(0));
-        let lowest = releases.fold(RELEASE, u32::min);
-        self.common_release.fetch_max(lowest, Relaxed);
-        lowest >= release
-    }
-
-    /// Whether a node that answers is of an earlier release. One that is down does not count.
-    pub async fn any_node_lacks(&self, release: u32) -> bool {
-        if self.common_release.load(Relaxed) >= release {
-            return false;
-        }
-        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
-        let others = nodes.iter().filter(|node| node.alive && node.id != own);
-        let calls: Vec<_> =
-            others.map(|node| self.peers.call(node.id, REVISION_REQUEST, CALL_TIMEOUT)).collect();
-        let mut answers = join_all(calls).await.into_iter().flatten();
-        answers.any(|it| serde_json::from_slice(&it).unwrap_or(0) < release)
-    }
-
-    /// Whether a node that answers is of a release without rebuilds.
-    pub async fn any_node_lacks_rebuilds(&self) -> bool {
-        if self.all_know_rebuilds.load(Relaxed) {
-            return false;
-        }
-        let (nodes, own) = (self.peers.nodes().await, self.peers.node());
-        let others = nodes.iter().filter(|node| node.alive && node.id != own);
-        let calls: Vec<_> =
-            others.map(|node| self.peers.call(node.id, REBUILDS_REQUEST, CALL_TIMEOUT)).collect();
-        let answers = Vec::from_iter(join_all(calls).await.into_iter().flatten());
-        let lacks = answers.iter().any(|answer| *answer != YES);
-        self.all_know_rebuilds.fetch_or(!lacks && answers.len() + 1 == nodes.len(), Relaxed);
-        lacks
     }
 
     async fn ask(&self, request: &Request, is_asked: impl Fn(u64) -> bool) -> Vec<ProcessRow> {

@@ -6,7 +6,7 @@
 use super::{Bucket, Change, Error, Version, Versioned};
 use crate::word::Word;
 use crate::world::Later;
-use base::KeyRange;
+use base::{ClusterVersion, KeyRange};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,17 +30,14 @@ pub trait Backend: Send + Sync + 'static {
         timeout: Duration,
     ) -> Later<Result<Page, Error>>;
 
-    /// Reads the last entries of a range in descending order, about `limit` of them. Answers `None`
-    /// if the store cannot read backwards, as a cluster cannot while some node is older.
+    /// Reads the last entries of a range in descending order, about `limit` of them.
     fn scan_backward(
         &self,
-        _bucket: Bucket,
-        _keys: KeyRange,
-        _limit: usize,
-        _timeout: Duration,
-    ) -> Later<Result<Option<Page>, Error>> {
-        Box::pin(async { Ok(None) })
-    }
+        bucket: Bucket,
+        keys: KeyRange,
+        limit: usize,
+        timeout: Duration,
+    ) -> Later<Result<Page, Error>>;
 
     /// The shards of a range that is not empty; see [`Database::shards`](super::Database::shards).
     fn shards(
@@ -100,6 +97,11 @@ pub trait Backend: Send + Sync + 'static {
     /// See [`Database::is_cut_off`](super::Database::is_cut_off).
     fn is_cut_off(&self) -> bool {
         false
+    }
+
+    /// See [`Database::cluster_version`](super::Database::cluster_version).
+    fn cluster_version(&self) -> ClusterVersion {
+        ClusterVersion::LATEST
     }
 
     /// The requests about logs.

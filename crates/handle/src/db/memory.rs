@@ -149,7 +149,7 @@ impl Backend for Memory {
         keys: KeyRange,
         limit: usize,
         _: Duration,
-    ) -> Later<Result<Option<Page>, Error>> {
+    ) -> Later<Result<Page, Error>> {
         self.request(move |store| {
             let end = match &keys.end {
                 Some(end) => (bucket.clone(), end.clone()),
@@ -162,7 +162,7 @@ impl Backend for Memory {
                 .filter_map(|((_, key), row)| Some((key.clone(), store.live(row)?.value.clone())));
             let entries = live.by_ref().take(limit).collect();
             let next = live.next().map(|(key, _)| [&key[..], &[0]].concat().into());
-            Ok(Some(Page { entries, next }))
+            Ok(Page { entries, next })
         })
     }
 

@@ -39,12 +39,12 @@ pub mod election;
 pub mod log;
 mod memory;
 mod memory_logs;
-mod reverse;
 mod transaction;
 mod watch;
 
 pub use crate::range::Range;
 pub use backend::{Backend, Changes, Commit, Page, Position, RangeRead, Shard, Write};
+pub use base::ClusterVersion;
 pub use memory::Memory;
 pub use transaction::Transaction;
 pub use watch::{Change, Watch};
@@ -53,11 +53,10 @@ use crate::backoff::Tries;
 use crate::task::{Task, locked};
 use crate::word::Word;
 use crate::world::{Later, Pending, World, until};
-use base::{KeyRange, NotDone};
+use base::NotDone;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -68,8 +67,6 @@ const CLOCK_READING_LASTS: Duration = Duration::from_secs(5);
 /// The most entries that one request of a range read asks for. A node also ends a page after a few
 /// megabytes.
 const PAGE_ENTRIES: usize = 4_096;
-/// How many entries a probe asks for that searches for the end of a range.
-const PROBE_ENTRIES: RangeInclusive<usize> = 64..=1_000;
 /// How many keys one transaction of a range delete removes.
 const DELETE_ENTRIES: usize = 500;
 
@@ -371,6 +368,12 @@ impl Database {
         self.backend.is_cut_off()
     }
 
+    /// The release whose formats may be stored and sent. It never goes back, but a node that has
+    /// just started reports the previous release until it has read the cluster's map.
+    pub fn cluster_version(&self) -> ClusterVersion {
+        self.backend.cluster_version()
+    }
+
     /// Reads one key of a system bucket, to see that it serves. Returns whether the bucket exists.
     pub fn reach<'a>(&'a self, bucket: &'a Bucket) -> Pending<'a, Result<bool, Error>> {
         Box::pin(async move {
@@ -415,39 +418,16 @@ impl Database {
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
         let (mut entries, mut keys) = (Vec::new(), range.keys.clone());
         while entries.len() < range.limit && !keys.is_empty() {
-            let wanted = range.limit - entries.len();
-            let limit = wanted.min(PAGE_ENTRIES);
+            let limit = (range.limit - entries.len()).min(PAGE_ENTRIES);
             let scan = |time_left| {
                 self.backend.scan_backward(bucket.clone(), keys.clone(), limit, time_left)
             };
-            let Some(page) = self.read(scan).await? else {
-                entries.extend(self.search_from_end(bucket, keys, wanted).await?);
-                break;
-            };
+            let page = self.read(scan).await?;
             entries.extend(page.entries);
             let Some(next) = page.next else { break };
             keys.end = Some(next);
         }
         entries.truncate(range.limit);
-        Ok(entries)
-    }
-
-    /// Finds at least the last `wanted` entries with forward scans.
-    async fn search_from_end(
-        &self,
-        bucket: &Bucket,
-        keys: KeyRange,
-        wanted: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let (mut entries, mut search) = (Vec::new(), reverse::Search::new(keys));
-        let limit = wanted.clamp(*PROBE_ENTRIES.start(), *PROBE_ENTRIES.end());
-        while entries.len() < wanted
-            && let Some(keys) = search.next_probe()
-        {
-            let scan =
-                |time_left| self.backend.scan(bucket.clone(), keys.clone(), limit, time_left);
-            entries.extend(search.take(self.read(scan).await?));
-        }
         Ok(entries)
     }
 

@@ -390,6 +390,10 @@ impl adapter::Node for LocalNode {
     fn is_cut_off(&self) -> bool {
         self.0.is_cut_off()
     }
+
+    fn cluster_version(&self) -> base::ClusterVersion {
+        self.0.cluster_version()
+    }
 }
 
 pub(super) fn wall_clock() -> Duration {

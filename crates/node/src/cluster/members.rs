@@ -1,7 +1,6 @@
 //! Whether a node or a shard may change now, as far as this node can tell.
 
 use super::View;
-use crate::core::levels::PROTOCOL;
 use crate::core::shard_ids::{FOUNDING, KV, TREE};
 use crate::replica::Replica;
 use base::{Incarnation, Index, NodeId, Refusal, ReplicaId, ShardId};
@@ -20,6 +19,10 @@ impl View<'_> {
             let why = "shard: it has no known leader; move it once it has one";
             return self.is_being_founded(*shard).then_some(Refusal::Invalid(why));
         }
+        if let meta::Command::Finalize { .. } = command {
+            let why = "upgrade: every node must be up and run this release";
+            return (!self.are_all_upgraded()).then_some(Refusal::Invalid(why));
+        }
         let meta::Command::Remove { node } = command else { return None };
         let votes = |shard: &Replica| {
             let membership = shard.member.raft.membership();
@@ -35,6 +38,12 @@ impl View<'_> {
         }
         let votes = self.map.nodes.contains_key(node) && self.store.shared().any(votes);
         votes.then_some(Refusal::Meta(base::MetaRefusal::NodeVotes))
+    }
+
+    /// Whether every node answers, and runs this release.
+    fn are_all_upgraded(&self) -> bool {
+        let mut others = self.map.nodes.keys().filter(|node| **node != self.core.me);
+        others.all(|node| self.core.is_reachable(*node) && !self.core.roster.is_outdated(*node))
     }
 
     /// Whether this node is the whole cluster.
@@ -127,9 +136,8 @@ pub(crate) fn first_map(identity: &Identity) -> meta::Command {
         node: *node,
         incarnation: Incarnation::default(),
         peer_address: address.clone(),
-        protocol_min: PROTOCOL.0,
-        protocol_max: PROTOCOL.1,
-        apply_level: 0,
+        protocol_min: 1,
+        protocol_max: 1,
         ..NodeRecord::default()
     });
     meta::Command::Init {

@@ -5,7 +5,7 @@ use crate::core::shard_ids::{META, is_dynamic, is_local};
 use crate::tasks::Context;
 use base::{Incarnation, Membership, NodeId, ReplicaId, ShardId};
 use protocols::raft::Change;
-use state::meta::{ClusterMap, INDEX_LEVEL, NodeRecord, SpanRecord};
+use state::meta::{ClusterMap, NodeRecord, SpanRecord};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ fn wanted_change(cx: &Context, id: ShardId) -> Option<Change> {
         caught_up: &|replica| shard.member.raft.is_caught_up(replica),
         needs_replica: &|node| {
             id == META
-                || cx.cluster.map.apply_level < INDEX_LEVEL
+                || !cx.cluster.map.is_formed()
                 || cx.cluster.replica_requests.contains(&(id, node))
         },
     };

@@ -7,7 +7,6 @@
 use crate::cluster::Cluster;
 use crate::tasks::split_points::QUIET;
 use base::{Mono, ShardId};
-use state::meta::MERGES_LEVEL;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ impl MergePlanner {
         for id in map.spans.keys().filter(|id| is_quiet(id)) {
             self.quiet_since.entry(*id).or_insert(now);
         }
-        if map.apply_level < MERGES_LEVEL {
+        if !map.is_formed() {
             return Vec::new();
         }
         let (mut planned, mut taken) = (Vec::new(), BTreeSet::new());

@@ -1,12 +1,12 @@
 //! Keeps this node's record in the cluster map true.
 
 use crate::cluster::first_map;
-use crate::core::levels::{APPLY_LEVEL, PROTOCOL};
 use crate::core::peer::{Forwarded, Message};
 use crate::core::shard_ids::META;
 use crate::core::{Caller, Core};
 use crate::tasks::Context;
 use api::{Call, Consistency};
+use base::ClusterVersion;
 use state::Command;
 use state::meta::{self, NodeRecord};
 
@@ -17,7 +17,7 @@ pub(crate) fn tend(cx: &mut Context) {
     if meta.data.loading.is_some() || cx.core.stopping {
         return;
     }
-    let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core));
+    let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core, cx.cluster.map.version()));
     if nodes.is_empty() {
         if meta.leads() {
             cx.store.propose(META, Command::Meta(Box::new(first_map(&cx.core.identity))));
@@ -42,15 +42,17 @@ pub(crate) fn tend(cx: &mut Context) {
     }
 }
 
-fn own_record(core: &Core) -> NodeRecord {
+/// A node that holds the upgrade back agrees only to the version that the cluster has already.
+fn own_record(core: &Core, version: ClusterVersion) -> NodeRecord {
+    let version = if core.options.holds_upgrade { version } else { ClusterVersion::LATEST };
     NodeRecord {
         node: core.me,
         incarnation: core.identity.incarnation,
         peer_address: core.identity.members.get(&core.me).cloned().unwrap_or_default(),
         client_address: core.boot.client_address.clone(),
-        protocol_min: PROTOCOL.0,
-        protocol_max: PROTOCOL.1,
-        apply_level: APPLY_LEVEL,
+        protocol_min: 1,
+        protocol_max: 1,
+        apply_level: version.level(),
         ..NodeRecord::default()
     }
 }

@@ -2,13 +2,11 @@
 //!
 //! Once there are Meta shards, sizes go only to the controller.
 
-use crate::core::levels::{SHARDS_LEVEL, USAGE_LEVEL};
 use crate::core::peer::{Leadership, Message, NodeLoad, ShardsMessage, Size};
 use crate::core::shard_ids::{KV, META, TREE, is_dynamic};
 use crate::tasks::Context;
 use base::{Mono, NodeId, ShardId, Term};
 use protocols::placement::load::{FULL_SHARE, Usage};
-use state::meta::INDEX_LEVEL;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -68,19 +66,16 @@ pub(crate) fn report_usage(cx: &mut Context, usage: Usage) {
     let others = loads.iter().filter(|(node, _)| cx.core.hears(**node)).map(|(_, it)| &it.usage);
     let load = NodeLoad { usage, lead_share: usage.next_share(share, others) };
     loads.insert(cx.core.me, load);
-    if cx.cluster.map.apply_level >= USAGE_LEVEL {
-        cx.core.broadcast(&Message::Load(load));
-    }
+    cx.core.broadcast(&Message::Load(load));
 }
 
 /// Announces those of these shards that this node leads, unless every node has a replica.
 pub(crate) fn announce(cx: &mut Context, shards: BTreeSet<ShardId>) {
     let map = &cx.cluster.map;
-    let is_on_some =
-        |id: &ShardId| is_dynamic(*id) || [KV, TREE].contains(id) && map.apply_level >= INDEX_LEVEL;
+    let is_on_some = |id: &ShardId| is_dynamic(*id) || [KV, TREE].contains(id) && map.is_formed();
     let shards = shards.into_iter().filter(is_on_some);
     let news: Vec<Leadership> = shards.filter_map(|id| cx.view().lead_here(id)).collect();
-    if !news.is_empty() && map.apply_level >= SHARDS_LEVEL {
+    if !news.is_empty() {
         cx.core.broadcast(&Message::Leads(news));
     }
 }
@@ -90,7 +85,7 @@ pub(crate) fn ask_for_missing_leaders(cx: &mut Context) {
     let is_missing =
         |id: &ShardId| cx.view().lacks_replica(*id) && cx.view().leader_of(*id).is_none();
     let missing: Vec<ShardId> = [KV, TREE].into_iter().filter(is_missing).collect();
-    if !missing.is_empty() && cx.cluster.map.apply_level >= INDEX_LEVEL {
+    if !missing.is_empty() && cx.cluster.map.is_formed() {
         cx.core.broadcast(&Message::Shards(ShardsMessage::WhoLeads(missing)));
     }
 }

@@ -66,6 +66,8 @@ pub enum Input {
     /// A link to a peer is up: its handshake proved node, cluster and incarnation, and
     /// [`Node::admits`](crate::Node::admits) let it in. Sent again after a reconnect.
     PeerUp(NodeId),
+    /// The release that a peer runs, told before its link is up. Unless told, it is this one.
+    PeerRelease(NodeId, base::ClusterVersion),
     /// The link to a peer is gone.
     PeerDown(NodeId),
     /// How many bytes wait in the queue of a link, if it can't be sent at once; told whenever that

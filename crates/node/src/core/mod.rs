@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | `effect`, `options` | the inputs, effects and settings of a node |
 //! | `range_read` | a slice of a range read, as work for a fetch thread |
-//! | `origin`, `shard_ids`, `levels` | callers, well-known shards and apply levels |
+//! | `origin`, `shard_ids` | callers and well-known shards |
 //! | `peer`, `outbox`, `raft_frames`, `heartbeats`, `roster` | messages to other nodes, and links |
 //! | `log_batches` | what a turn writes to the log |
 //! | `receipts` | records in the log that tell a node the outcome of a write that it forwarded |
@@ -17,7 +17,6 @@ pub mod client_cache;
 pub mod descriptor;
 pub mod effect;
 pub mod heartbeats;
-pub mod levels;
 pub mod log_batches;
 pub mod options;
 mod origin;
@@ -47,7 +46,6 @@ use base::{
 use client_cache::Cached;
 use descriptor::DataIds;
 use effect::{Boot, Effect, Fetch, FetchId, Link, Room};
-use levels::RAFT_FRAMES_LEVEL;
 use log_batches::LogBatches;
 use options::Options;
 use outbox::Outbox;
@@ -167,14 +165,6 @@ pub(crate) struct Core {
     pub answered_bytes: usize,
     /// What is applied here of the keys when answers go out.
     pub position: Stamp,
-    /// Whether other nodes are told.
-    pub says_position: bool,
-    /// Whether other nodes can read any reason for a refusal.
-    pub says_reasons: bool,
-    /// Whether logs may hold entries in parts.
-    pub parts_entries: bool,
-    /// The apply level that every node supports.
-    pub apply_level: u32,
     /// How many replicas share this node.
     pub shards_here: usize,
     /// What was done since the driver last asked.
@@ -234,10 +224,6 @@ impl Core {
             share: 100,
             answered_bytes: 0,
             position: Stamp(0),
-            says_position: false,
-            says_reasons: false,
-            parts_entries: false,
-            apply_level: 0,
             shards_here: 0,
             stopping: false,
             scratch: Writer::new(),
@@ -326,7 +312,7 @@ impl Core {
             }
             _ => Link::Normal,
         };
-        let is_alone = self.apply_level < RAFT_FRAMES_LEVEL || bytes > FRAME_BYTES;
+        let is_alone = bytes > FRAME_BYTES;
         let frame = match is_alone {
             true => self.raft_frames.take((to, link)),
             false => self.raft_frames.add((to, link), message, bytes),
@@ -450,10 +436,9 @@ impl Core {
             let origin = Origin::Peer(to, answer.conn, answer.seq);
             self.traces.answered(origin, answer.result.is_err());
         }
-        let position = if self.says_position { self.position } else { Stamp(0) };
+        let position = self.position;
         if let Answer { conn, seq, result: Err(Failure::Refused(ref refusal)), .. } = answer
             && let Some(reason) = Refusal::reason(refusal)
-            && self.says_reasons
             && !state::kv::pack::is_word(reason)
         {
             return self

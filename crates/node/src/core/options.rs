@@ -76,6 +76,9 @@ pub struct Options {
     /// Small neighboring shards are merged when both have had few requests for so long. Default one
     /// hour, so that shards which were split ahead of a load are still there when it comes.
     pub merge_after: Option<Duration>,
+    /// Whether this node keeps the cluster at the previous release's version until an operator
+    /// finalizes the upgrade. Default no.
+    pub holds_upgrade: bool,
     /// The index gets its second level when the buckets have more shards than this. Default 1,024,
     /// whose entries take each node less than a MiB and need no lookups.
     pub root_ranges_max: usize,
@@ -124,6 +127,7 @@ impl Default for Options {
             catch_up_bytes_max: 256 << 20,
             move_bytes_per_second: 32 << 20,
             merge_after: Some(Duration::from_secs(3_600)),
+            holds_upgrade: false,
             root_ranges_max: 1_024,
             meta_split_bytes: 64 << 20,
             cached_ranges_max: 16_384,

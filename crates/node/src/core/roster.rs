@@ -1,7 +1,7 @@
 //! What a node has seen of the others for itself, beside what the cluster's map says of them: who can be
 //! reached, who has fallen silent, who is on the way out.
 
-use base::{Incarnation, Mono, NodeId};
+use base::{ClusterVersion, Incarnation, Mono, NodeId};
 use state::meta::NodeRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,6 +12,8 @@ const FAREWELL: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     links: BTreeSet<NodeId>,
+    /// The release that each ran when it was last linked.
+    releases: BTreeMap<NodeId, ClusterVersion>,
     /// Members that are not heard of, and since when.
     silent: BTreeMap<NodeId, Mono>,
     /// Those who were removed a moment ago, and until when they are spoken with.
@@ -31,6 +33,15 @@ impl Roster {
 
     pub fn is_linked(&self, node: NodeId) -> bool {
         self.links.contains(&node)
+    }
+
+    pub fn note_release(&mut self, node: NodeId, release: ClusterVersion) {
+        self.releases.insert(node, release);
+    }
+
+    /// Whether a node ran the previous release when it was last linked.
+    pub fn is_outdated(&self, node: NodeId) -> bool {
+        self.releases.get(&node).is_some_and(|release| *release < ClusterVersion::LATEST)
     }
 
     /// Those to whom there is a link.

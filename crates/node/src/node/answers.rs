@@ -2,7 +2,6 @@
 
 use super::Node;
 use crate::cluster::StartIndex;
-use crate::core::levels::{MEMBERS_LEVEL, PARTS_LEVEL, REASONS_LEVEL};
 use crate::core::receipts::Attempt;
 use crate::core::shard_ids::KV;
 use crate::core::{BUSY, Caller, Origin};
@@ -120,12 +119,7 @@ impl Node {
         self.core.answered_bytes = 0;
         let keys = self.store.replicas.get(&KV);
         self.core.position = keys.map_or(Stamp(0), |shard| shard.data.descriptor.applied.stamp);
-        // Nodes of versions before could not read it.
-        self.core.says_position = self.cluster.map.apply_level >= MEMBERS_LEVEL;
-        self.core.says_reasons = self.cluster.map.apply_level >= REASONS_LEVEL;
         self.core.shards_here = self.store.replicas.len();
-        self.core.apply_level = self.cluster.map.apply_level;
-        self.core.parts_entries = self.cluster.map.apply_level >= PARTS_LEVEL;
         self.deliver_receipts();
         let mut replies = std::mem::take(&mut self.core.replies);
         self.core.work.answers += replies.len();

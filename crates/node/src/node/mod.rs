@@ -117,6 +117,7 @@ impl Node {
             Input::Tick => {}
             Input::Client(from) => self.client(from),
             Input::PeerUp(node) => self.link_up(node),
+            Input::PeerRelease(node, release) => core.roster.note_release(node, release),
             Input::PeerDown(node) => self.link_down(node),
             Input::Backlog { peer, link, bytes } => core.outbox.told(peer, link, bytes),
             Input::Peer(from, body) => match Message::decode(body) {

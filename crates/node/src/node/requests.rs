@@ -1,10 +1,6 @@
 //! Requests of this node's clients, until it is known which shard they are for.
 
 use super::Node;
-use crate::core::levels::{
-    COMPUTED_LEVEL, DROP_CONDITIONS_LEVEL, IDS_LEVEL, LEADERLESS_LEVEL, LOG_CONDITIONS_LEVEL,
-    MEMBERS_LEVEL, PARTS_LEVEL, RANGES_LEVEL, SHARDS_LEVEL, UNBLOCK_LEVEL, ZONES_LEVEL,
-};
 use crate::core::peer::Message;
 use crate::core::shard_ids::{KV, META, is_dynamic};
 use crate::core::{BUSY, Caller, Core, Origin, TRY_AGAIN};
@@ -17,15 +13,15 @@ use api::leaderless::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
 use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
 use state::keyspace::sharded::is_sharded;
-use state::kv::{COST_MAX_BEFORE, WHOLE_BYTES_MAX};
-use state::meta::{self, LOGS_LEVEL, MERGES_LEVEL, REPLICAS_LEVEL, Replicated};
+use state::kv::{SESSION_COST_MAX, WHOLE_BYTES_MAX};
+use state::meta;
 
 /// Requests that were taken from their connections, and have gone nowhere yet.
 #[derive(Debug, Default)]
 pub(super) struct Intake {
     /// Those of this turn; kept for its memory.
     taken: Vec<Request>,
-    /// Those that came before the nodes knew each other's versions.
+    /// Those that came before all nodes had registered.
     early: Vec<Request>,
 }
 
@@ -76,13 +72,9 @@ impl Node {
             let Some(may_write) = self.router.clients.may_write(conn, seq) else { continue };
             let (origin, leaders) =
                 (Origin::Client(conn, seq), self.router.clients.asleep(conn, Some(seq)));
-            // A leader of an earlier version can only drop the request, which may have taken an element.
-            if !may_write || !leaders.is_empty() && self.cluster.map.apply_level < UNBLOCK_LEVEL {
+            if !may_write {
                 self.with_router(|router, cx| router.cancel(cx, conn, Some(seq)));
-                self.answer(
-                    origin,
-                    if may_write { Err(Failure::Unknown) } else { Ok(Reply::Done) },
-                );
+                self.answer(origin, Ok(Reply::Done));
                 continue;
             }
             self.store.time_out(&self.core, |it| it == origin);
@@ -125,7 +117,7 @@ impl Node {
     }
 
     /// Answers a request here, or gives it to a task or to the router.
-    pub(super) fn dispatch_now(&mut self, mut request: Request) {
+    pub(super) fn dispatch_now(&mut self, request: Request) {
         if self.intake.early.iter().any(|early| early.conn == request.conn) {
             return self.intake.early.push(request); // Behind what its connection asked before.
         }
@@ -165,25 +157,16 @@ impl Node {
                 self.with_tasks(|tasks, cx| tasks.pubsub.request(cx, conn, seq, *call));
             }
             Call::Leaderless(ref ask) => self.dispatch_bucket_call(&request, (**ask).clone()),
-            Call::Log(ref mut call) => match **call {
+            Call::Log(ref call) => match **call {
                 log::Call::List(set) => {
                     self.with_tasks(|_, cx| catalog::list_logs(cx, &request, set))
                 }
-                // There is no log yet, and the leader of `meta` might not understand the question.
-                _ if self.cluster.map.apply_level < LOGS_LEVEL => {
-                    self.core.reply(origin, Err(TRY_AGAIN))
-                }
-                _ => {
-                    if self.cluster.map.apply_level < LOG_CONDITIONS_LEVEL
-                        && let log::Call::Write(_, write) = &mut **call
-                    {
-                        write.drop_condition();
-                    }
-                    match self.route_of(&request.call) {
-                        Ok(Route::One(shard)) => self.send_to(shard, request),
-                        _ => unreachable!("a log has one shard"),
-                    }
-                }
+                // There is no log yet.
+                _ if !self.cluster.map.is_formed() => self.core.reply(origin, Err(TRY_AGAIN)),
+                _ => match self.route_of(&request.call) {
+                    Ok(Route::One(shard)) => self.send_to(shard, request),
+                    _ => unreachable!("a log has one shard"),
+                },
             },
             Call::Status => {
                 let status = Box::new(self.status(self.core.now));
@@ -237,49 +220,23 @@ impl Node {
             let Core { cached, effects, .. } = &mut self.core;
             cached.reads(request.conn, request.seq, batch, effects);
         }
-        let level = match &request.call {
-            Call::Kv(_) if self.cluster.map.apply_level >= COMPUTED_LEVEL => 0,
-            Call::Id(_) => IDS_LEVEL,
-            Call::Kv(batch) | Call::Once { batch, .. } if batch.computed() => COMPUTED_LEVEL,
-            Call::Members(command) if command.is_of_merges() => MERGES_LEVEL,
-            Call::Members(command) if command.is_of_logs() => LOGS_LEVEL,
-            Call::Members(command) if command.is_of_shards() => SHARDS_LEVEL,
-            Call::Members(command) if command.is_of_buckets() => LEADERLESS_LEVEL,
-            Call::Members(command) if matches!(**command, state::meta::Command::Zone { .. }) => {
-                ZONES_LEVEL
+        if matches!(request.call, Call::Members(_) | Call::Watch(_))
+            && !self.cluster.map.is_formed()
+        {
+            if self.is_young() {
+                return self.intake.early.push(request);
             }
-            Call::Members(_) => MEMBERS_LEVEL,
-            Call::Watch(_) => RANGES_LEVEL,
-            _ => 0,
-        };
-        if self.cluster.map.apply_level < level && self.is_young() {
-            return self.intake.early.push(request);
-        }
-        if self.cluster.map.apply_level < level && self.is_cut_off() {
-            // It cannot learn the level, so the client should ask another node.
-            return self.core.reply(origin, Err(Failure::NotDone(NotDone::NoQuorum)));
-        }
-        if self.cluster.map.apply_level < level {
-            // Some node was not heard of yet, or is of a version that could not read this.
-            return self.core.reply(origin, Err(BUSY));
+            // A node that is cut off cannot learn more, so the client should ask another.
+            let why = if self.is_cut_off() { Failure::NotDone(NotDone::NoQuorum) } else { BUSY };
+            return self.core.reply(origin, Err(why));
         }
         if let Call::Members(command) = &mut request.call
-            && let Some(result) = self.prepare_replicas(command)
+            && let Some(result) = self.prepare_change(command)
         {
             return self.core.reply(origin, result);
         }
-        // An earlier version could not apply the condition. A request without one is not sent in vain.
-        if self.cluster.map.apply_level < DROP_CONDITIONS_LEVEL
-            && let Call::Members(command) = &mut request.call
-            && let meta::Command::DropLogsUpTo { set, .. } = **command
-        {
-            if self.cluster.map.newest_log(set).is_none() {
-                return self.core.reply(origin, Ok(Reply::Done));
-            }
-            **command = meta::Command::DropLogs { set };
-        }
-        if let Call::Id(command) = &mut request.call
-            && let Some(answer) = ids::admit(command, self.cluster.map.apply_level)
+        if let Call::Id(command) = &request.call
+            && let Some(answer) = ids::admit(command)
         {
             return self.core.reply(origin, Ok(Reply::Id(Box::new(answer))));
         }
@@ -313,9 +270,9 @@ impl Node {
         }
     }
 
-    /// Gives a new bucket the cluster's default number of replicas if it names none. Answers a change
-    /// of that number which some node could not apply.
-    fn prepare_replicas(&self, command: &mut meta::Command) -> Option<Result<Reply, Failure>> {
+    /// Gives a new bucket the cluster's default number of replicas if it names none. Answers a
+    /// finalization that must not be sent on, since a leader of the previous release cannot read it.
+    fn prepare_change(&self, command: &mut meta::Command) -> Option<Result<Reply, Failure>> {
         let map = &self.cluster.map;
         match command {
             meta::Command::CreateSharded { name, copies: copies @ 0, .. } => {
@@ -324,14 +281,9 @@ impl Node {
                 *copies = known.map_or(map.default_replicas(), |bucket| bucket.copies);
                 None
             }
-            _ if map.apply_level >= REPLICAS_LEVEL => None,
-            // No log has a setting yet that could be removed.
-            meta::Command::SetReplicas { of: Replicated::Logs(_), count: 0 } => {
-                Some(Ok(Reply::Done))
-            }
-            meta::Command::SetReplicas { .. } => {
-                let why = "apply level: the cluster needs a newer version";
-                Some(Err(Failure::Refused(Refusal::Invalid(why))))
+            meta::Command::Finalize { level } if *level <= map.apply_level => Some(Ok(Reply::Done)),
+            meta::Command::Finalize { .. } => {
+                self.view().objection(command).map(|refusal| Err(Failure::Refused(refusal)))
             }
             _ => None,
         }
@@ -347,9 +299,9 @@ impl Node {
             .any(|bucket| is_sharded(bucket) && !self.cluster.map.sharded.contains_key(&bucket.0))
     }
 
-    /// Whether the cluster's nodes are still telling each other which version they are.
+    /// Whether the cluster's nodes are still registering.
     fn is_young(&self) -> bool {
-        self.cluster.map.apply_level < COMPUTED_LEVEL && self.core.has_just_started()
+        !self.cluster.map.is_formed() && self.core.has_just_started()
     }
 
     /// What had to wait for that goes on.
@@ -367,13 +319,10 @@ impl Node {
         match call {
             Call::Kv(batch) | Call::Once { batch, .. } => {
                 let mut limits = self.core.options.limits.clone();
-                // Versions before read no larger ones, and in a session one is carried out in one go.
-                let small = self.cluster.map.apply_level < COMPUTED_LEVEL;
-                if self.cluster.map.apply_level < PARTS_LEVEL || matches!(call, Call::Once { .. }) {
+                // In a session, a request is carried out in one go.
+                if matches!(call, Call::Once { .. }) {
                     limits.batch_bytes_max = limits.batch_bytes_max.min(WHOLE_BYTES_MAX);
-                }
-                if small || matches!(call, Call::Once { .. }) {
-                    limits.cost_max = limits.cost_max.min(COST_MAX_BEFORE);
+                    limits.cost_max = limits.cost_max.min(SESSION_COST_MAX);
                 }
                 state::kv::check(batch, &limits)
             }

@@ -26,6 +26,7 @@ impl Node {
             node: self.core.me,
             incarnation: self.core.identity.incarnation,
             version: self.core.boot.version.clone(),
+            cluster_version: self.cluster.map.is_formed().then(|| self.cluster.map.version()),
             uptime_ms: now.mono.since(self.core.boot.started) / base::time::MILLISECOND,
             nodes: self.node_statuses(now),
             shards: shards.map(|shard| status::status(shard, self.core.me)).collect(),
@@ -107,6 +108,7 @@ impl Node {
         }));
         for status in &mut nodes {
             status.live = self.is_live(status.node, now);
+            status.is_outdated = self.core.roster.is_outdated(status.node);
             status.clock_offset_ms = self.clock_offset_ms(status.node, now);
         }
         nodes.sort_by_key(|status| status.node);

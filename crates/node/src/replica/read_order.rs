@@ -33,7 +33,7 @@ pub(super) struct ReadOrder {
 struct Pending {
     origin: Origin,
     until: Mono,
-    /// The read, if it is queued. A node of an earlier version may have sent it twice.
+    /// The read, if it is queued.
     queued: Vec<Waiter>,
 }
 

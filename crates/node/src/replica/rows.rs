@@ -90,8 +90,6 @@ pub(super) struct LeaderState<'a> {
     pub first_run: Option<Stamp>,
     /// See [`Rows::has_waited`].
     pub has_waited: bool,
-    /// See [`Rows::apply_level`].
-    pub apply_level: u32,
     /// See [`Rows::subscribers`].
     pub subscribers: &'a Subscribers,
     /// Which keyspace notifications to publish.
@@ -272,11 +270,6 @@ impl Rows for View<'_> {
 
     fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {
         self.lead.as_ref().map_or(0, |lead| lead.subscribers.count(sharded, channel))
-    }
-
-    /// A read stores nothing, so no level restricts it.
-    fn apply_level(&self) -> u32 {
-        self.lead.as_ref().map_or(u32::MAX, |lead| lead.apply_level)
     }
 
     fn changed(&self, space: Space, prefix: &[u8], since: Stamp) -> bool {

@@ -31,7 +31,6 @@ pub(crate) use routes::{Route, heir_before};
 
 use crate::cluster::{Cluster, View};
 use crate::core::effect::Link;
-use crate::core::levels::{RECEIPTS_LEVEL, TRACES_LEVEL};
 use crate::core::peer::{Forwarded, Message};
 use crate::core::receipts::Retention;
 use crate::core::shard_ids::{FOUNDING, KV, META, TREE};
@@ -47,7 +46,6 @@ use execute::execute;
 use isolation::Isolation;
 use parked::Parked;
 use routes::Routes;
-use state::meta::INDEX_LEVEL;
 use std::collections::{BTreeMap, BTreeSet};
 use streams::Streams;
 
@@ -82,7 +80,7 @@ pub(crate) struct Router {
 impl Router {
     /// Sends a request to a shard's leader, behind those that already wait for one.
     pub fn send_to(&mut self, cx: &mut Context, id: ShardId, request: Request) {
-        let is_elsewhere = id == KV && cx.cluster.map.apply_level >= INDEX_LEVEL;
+        let is_elsewhere = id == KV && cx.cluster.map.is_formed();
         if !cx.store.replicas.contains_key(&id) && !cx.cluster.has_shard(id) && !is_elsewhere {
             if cx.cluster.lacks_entry(id) && !self.isolation.is_cut_off() {
                 return self.parked.push(id, request);
@@ -184,13 +182,12 @@ impl Router {
             true => cx.core.takes_step(Origin::Client(conn, seq), Some(Step::Forward(leader))),
             false => None,
         };
-        let trace = trace.filter(|_| cx.cluster.map.apply_level >= TRACES_LEVEL);
         let alias = cx.core.aliased(conn);
         let request =
             Forwarded { conn: alias, seq: forwarded_seq, wait_ms, consistency, call, trace };
         let body = Message::Forward { shard: id, term, request }.encode();
         // Requests of clients keep their order by going the same way.
-        let in_pieces = cx.core.parts_entries && Caller::of(conn).is_subrequest();
+        let in_pieces = Caller::of(conn).is_subrequest();
         match in_pieces && body.len() > cx.core.options.entry_whole_bytes_max {
             true => cx.core.outbox.ask(leader, alias, body, &mut cx.core.effects),
             false => cx.core.send_body(leader, Link::Normal, body),
@@ -395,10 +392,7 @@ impl Router {
 /// Decides which receipt a call needs that is forwarded to a shard's leader.
 fn retention_for(cx: &Context, shard: ShardId, call: &Call) -> Option<Retention> {
     let call = call.describe();
-    if call.retry != Retry::WithReceipt
-        || !call.writes()
-        || cx.cluster.map.apply_level < RECEIPTS_LEVEL
-    {
+    if call.retry != Retry::WithReceipt || !call.writes() {
         return None;
     }
     // A replica that is behind may get a snapshot instead of the entries.

@@ -93,5 +93,5 @@ impl Streams {
 /// The size of a call, if it is bulky.
 pub(crate) fn bulky_bytes(core: &Core, call: &Call) -> Option<usize> {
     let Call::Kv(batch) = call else { return None };
-    Some(batch.bytes()).filter(|it| core.parts_entries && *it > core.options.entry_whole_bytes_max)
+    Some(batch.bytes()).filter(|it| *it > core.options.entry_whole_bytes_max)
 }

@@ -8,7 +8,6 @@
 
 use super::leaderless::NO_BUCKET;
 use super::{Context, Purpose};
-use crate::core::levels::RANGES_LEVEL;
 use crate::core::shard_ids::META;
 use crate::core::{Origin, TRY_AGAIN};
 use api::leaderless::Ask;
@@ -84,7 +83,7 @@ pub(crate) fn list_shards_of(cx: &mut Context, origin: Origin, bucket: Bucket, r
 impl Catalog {
     pub fn ask(&mut self, cx: &mut Context, request: &Request, about: About) {
         let led = cx.view().leader_of(META).is_some_and(|(leader, _)| cx.core.is_reachable(leader));
-        let (newest, patience) = match led && cx.cluster.map.apply_level >= RANGES_LEVEL {
+        let (newest, patience) = match led && cx.cluster.map.is_formed() {
             true => (Newest::Unasked, BEHIND),
             false => (Newest::Untold, UNTOLD),
         };

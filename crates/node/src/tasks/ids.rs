@@ -11,7 +11,6 @@
 //! takes its own range from the log.
 
 use super::Context;
-use crate::core::levels::TREE_LEVEL;
 use crate::core::{Caller, Origin};
 use api::{Call, Consistency, IdCounts, Reply, Request, Run};
 use base::{Bytes, Failure, Mono, NotDone};
@@ -127,20 +126,13 @@ impl Source {
     }
 }
 
-/// What a command is answered that need not go into the log. Any other is as all nodes of a cluster at
-/// this apply level can read it.
-pub(crate) fn admit(command: &mut id::Command, apply_level: u32) -> Option<Answer> {
+/// What a command is answered that need not go into the log.
+pub(crate) fn admit(command: &id::Command) -> Option<Answer> {
     if command.name().is_some_and(|name| !id::is_name(name)) {
         return Some(match command {
             id::Command::Create { .. } => Answer::Invalid("a namespace's name has 1 to 64 bytes"),
             _ => Answer::NoSuchNamespace,
         });
-    }
-    if let id::Command::Create { about, former, .. } = command
-        && apply_level < TREE_LEVEL
-        && let Some(former) = former.take()
-    {
-        *about = former;
     }
     None
 }

@@ -10,7 +10,6 @@
 
 use super::{Context, Purpose, gone, late};
 use crate::core::Origin;
-use crate::core::levels::{RANGES_LEVEL, REVERSE_LEVEL};
 use crate::router::heir_before;
 use api::{Call, Reply};
 use base::{Bytes, Failure, Key, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
@@ -64,7 +63,7 @@ struct Scan {
 
 impl Scan {
     /// What the next shard is asked for.
-    fn next_page(&self, apply_level: u32) -> Walk {
+    fn next_page(&self) -> Walk {
         if self.is_reverse() {
             return Walk::Reverse { range: self.left.clone(), count: self.count, goes_on: false };
         }
@@ -83,7 +82,6 @@ impl Scan {
             let cursor = Cursor::of_position(&self.left.start);
             return Walk::Page { cursor, matching, count, values, kind };
         }
-        let kind = kind.filter(|_| apply_level >= RANGES_LEVEL);
         Walk::Range { range: self.left.clone(), count, values, matching, goes_on: false, kind }
     }
 
@@ -154,10 +152,6 @@ impl Scans {
         let WalkRequest { bucket, walk } = request;
         let (mut left, mut count, mut may_wrap) = (KeyRange::all(), u64::MAX, false);
         match &walk {
-            Walk::Reverse { .. } if cx.cluster.map.apply_level < REVERSE_LEVEL => {
-                let why = "apply level: the cluster needs a newer version";
-                return cx.finish(origin, Err(Failure::Refused(Refusal::Unsupported(why))));
-            }
             Walk::Range { range, count: wanted, .. }
             | Walk::Reverse { range, count: wanted, .. } => {
                 (left, count) = (range.clone(), *wanted);
@@ -219,7 +213,7 @@ impl Scans {
     fn ask_for_more(&mut self, cx: &mut Context, id: u64) {
         let Some(scan) = self.open.get(&id) else { return };
         let (bucket, until) = (scan.bucket, scan.until);
-        let walk = scan.next_page(cx.cluster.map.apply_level);
+        let walk = scan.next_page();
         let (shard, position) = match scan.next_shard(cx) {
             Ok(next) => next,
             Err(failure) => return self.end(cx, id, Err(failure)),

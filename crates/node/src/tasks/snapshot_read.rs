@@ -23,12 +23,11 @@
 use super::leaderless::close_view;
 use super::{Context, Purpose, late};
 use crate::core::Origin;
-use crate::core::levels::{CUTS_LEVEL, SNAPSHOT_READS_LEVEL};
 use crate::core::shard_ids::{KV, META, TREE};
 use crate::replica::scan::new_name;
 use api::leaderless::AlsoPaused;
 use api::{Call, Reply};
-use base::{Bytes, Failure, Mono, NodeId, Refusal, ShardId};
+use base::{Bytes, Failure, Mono, NodeId, ShardId};
 use state::kv::scan::{self, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Bucket, Outcome};
 use state::two_phase::Vote;
@@ -90,10 +89,6 @@ impl SnapshotReads {
 
     /// A client wants a snapshot.
     pub fn begin(&mut self, cx: &mut Context, (origin, until): (Origin, Mono), also: AlsoPaused) {
-        if cx.cluster.map.apply_level < SNAPSHOT_READS_LEVEL && !cx.core.has_just_started() {
-            let why = "apply level: the cluster needs a newer version";
-            return cx.core.reply(origin, Err(Failure::Refused(Refusal::Invalid(why))));
-        }
         let id = cx.next_id();
         let opening = Opening {
             origin,
@@ -127,9 +122,6 @@ impl SnapshotReads {
         let knows_all = cx.cluster.hold_all(cx.core.now.mono);
         let Some(opening) = self.open.get_mut(&id) else { return };
         let map = &cx.cluster.map;
-        if (SNAPSHOT_READS_LEVEL..CUTS_LEVEL).contains(&map.apply_level) {
-            opening.also = AlsoPaused::default();
-        }
         let spans = map.spans.values().filter(|span| span.belongs_in_meta());
         opening.buckets = spans.map(|span| (span.shard, span.bucket)).collect();
         let shards = [META, KV].into_iter().chain(opening.buckets.keys().copied());
@@ -141,7 +133,7 @@ impl SnapshotReads {
         let answers = |shard: &ShardId| {
             cx.view().leader_of(*shard).is_some_and(|(leader, _)| cx.core.is_reachable(leader))
         };
-        let may = map.apply_level >= SNAPSHOT_READS_LEVEL
+        let may = map.is_formed()
             && knows_all
             && opening.shards.keys().chain(opening.logs.keys()).all(answers)
             && opening.also.tree_ms.is_none_or(|_| answers(&TREE));

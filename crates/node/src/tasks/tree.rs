@@ -13,7 +13,6 @@
 
 use super::Context;
 use crate::core::effect::Effect;
-use crate::core::levels::TREE_LEVEL;
 use crate::core::peer::Message;
 use crate::core::shard_ids::TREE;
 use crate::core::{Origin, TreeAction};
@@ -24,7 +23,7 @@ use api::{Consistency, Push, Request};
 use base::time::MILLISECOND;
 use base::{ConnId, Failure, Mono, NodeId, NotDone, Stamp};
 use state::Command;
-use state::tree::{self, Op};
+use state::tree;
 use std::time::Duration;
 
 /// How long this node may be without a leader of the tree before it sends its clients away: whoever is
@@ -113,21 +112,6 @@ impl TreeClients {
         }
     }
 
-    /// The command as all nodes can carry it out.
-    fn for_all(&self, cx: &Context, mut command: tree::Command) -> tree::Command {
-        if command.bytes() > COMMAND_BYTES_MAX {
-            return tree::Command::Skip;
-        }
-        if cx.cluster.map.apply_level < TREE_LEVEL {
-            match &mut command {
-                tree::Command::One(_, Op::Number { .. }) => return tree::Command::Skip,
-                tree::Command::One(by, _) | tree::Command::Multi(by, _) => by.exceeds = false,
-                _ => {}
-            }
-        }
-        command
-    }
-
     /// Carries out the actions that the host has asked for.
     pub fn run_actions(&mut self, cx: &mut Context) {
         while !cx.core.tree_actions.is_empty() {
@@ -143,7 +127,7 @@ impl TreeClients {
         };
         match action {
             TreeAction::Propose { conn, seq, command } => {
-                let command = self.for_all(cx, command);
+                let command = within_limit(command);
                 self.send_on(cx, conn, seq, Call::Command(command));
             }
             TreeAction::Sync { conn, seq } => self.send_on(cx, conn, seq, Call::Sync),
@@ -289,4 +273,9 @@ pub(crate) fn deadline(store: &Store) -> Option<Mono> {
 /// Whether clients can be served from this replica.
 fn serves(replica: &Replica) -> bool {
     replica.data.loading.is_none() && replica.data.installing.is_none()
+}
+
+/// A command that is too large only takes its place in the order.
+fn within_limit(command: tree::Command) -> tree::Command {
+    if command.bytes() > COMMAND_BYTES_MAX { tree::Command::Skip } else { command }
 }

@@ -383,6 +383,8 @@ impl Shared {
             core.turn_timer.over(Part::Node);
             worked = self.now(); // Answers are told as late as they are.
             self.world.metrics.cut_off.set(core.node.is_cut_off().into());
+            let version = core.node.map().version();
+            crate::version::publish(version, &self.world.metrics, &self.world.directory);
             self.carry_out(core, worked);
             core.turn_timer.over(Part::Effects);
         }

@@ -11,9 +11,6 @@ use crate::keyspace::row::{self, Kind, ValueId};
 use base::{Bytes, Stamp};
 use std::sync::Arc;
 
-/// The apply level from which a value may have a journal. Earlier versions cannot read it.
-pub const JOURNALS_LEVEL: u32 = 20;
-
 /// A value is busy if its last change is no older than this.
 const BUSY_MS: u64 = 100;
 /// A smaller value gets no journal, since the changes of one batch share its pages anyway.
@@ -54,7 +51,6 @@ impl Executor<'_> {
             && bucket.is_database()
             && self.now_ms() <= written.millis() + BUSY_MS
             && (PAGES_MIN..row::journal::NUMBERS).contains(&large.next)
-            && self.apply_level() >= JOURNALS_LEVEL
             && self.nodes_cache().is_some_and(|it| it.has_room_for(large.value_id, self.now_ms()));
         (of.first.notes_edits, of.second.notes_edits) = (notes_edits, notes_edits);
         Ok(())

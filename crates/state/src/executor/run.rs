@@ -488,11 +488,6 @@ impl<'a> Executor<'a> {
         self.rows.subscribers(sharded, channel)
     }
 
-    /// See [`Rows::apply_level`].
-    pub(crate) fn apply_level(&self) -> u32 {
-        self.rows.apply_level()
-    }
-
     /// The command at hand is announced by these keyspace events, and not by its name.
     pub(crate) fn name_events(&mut self, names: &'static [&'static str]) {
         self.event_names = Some(names);

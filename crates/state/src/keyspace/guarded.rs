@@ -6,14 +6,8 @@
 //! ```text
 //! MARK, length of START as u16, START, END         END is empty if there is no upper bound
 //! ```
-//!
-//! A node below [`EXACT_RANGES_LEVEL`] would take that form for a prefix and see no conflict, so the
-//! coordinator of a transaction widens it to a prefix until every node has that level.
 
 use base::{Bytes, KeyRange};
-
-/// The apply level from which conflicts are checked on exact ranges.
-pub const EXACT_RANGES_LEVEL: u32 = 11;
 
 /// Random bytes that no prefix begins with by accident.
 const MARK: &[u8; 12] = b"\xff\x00\x9d\x51\xc3\x0e\xa7\x68\xf2\x1b\x84\x01";

@@ -64,12 +64,6 @@ pub trait Rows {
         true
     }
 
-    /// The cluster's apply level, which says what every node can read. Only commands that the
-    /// leader runs ask for it, before they store something in a new form.
-    fn apply_level(&self) -> u32 {
-        u32::MAX
-    }
-
     /// The node's [`CollectionCache`](crate::kv::CollectionCache), whose type belongs to a higher
     /// layer. Without it, pages are decoded for each batch and journals get no edits.
     fn collection_cache(&self) -> Option<&dyn Any> {

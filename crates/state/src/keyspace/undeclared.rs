@@ -8,8 +8,6 @@
 //! EVAL "return redis.call('GET', 'a')" 0      the value of a
 //! Say([MARKER])                               [MARKER, "a"]
 //! ```
-//!
-//! A leader of an earlier version repeats the marker, which reads as no keys.
 
 use super::{Answer, Batch, Bucket, Op};
 use base::{Bytes, Key};

@@ -9,8 +9,8 @@ use crate::redis;
 use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use base::{Key, Refusal};
 
-/// What versions before apply level 3 believe.
-pub const COST_MAX_BEFORE: u64 = 1 << 16;
+/// The cost of a request in a session at most, since it is applied in one piece.
+pub const SESSION_COST_MAX: u64 = 1 << 16;
 
 /// Bytes of keys and values in a batch that fit an entry of a log as it is: the longest value, and room for
 /// a longest key and its frame.

@@ -23,14 +23,13 @@ mod walk;
 
 pub use crate::executor::Budget;
 pub use crate::executor::cache::CollectionCache;
-pub use crate::executor::pages::JOURNALS_LEVEL;
 pub use crate::keyspace::limits::{APPLY_BYTES_MAX, COST_MAX, LCS_CELLS_MAX, READ_BYTES_MAX};
 pub use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, BucketKind, Condition, Double, Expiry, ExpiryWhen, LcsWant, Op,
     Outcome, Wait, When,
 };
 pub use apply::{ReadOutcome, apply, apply_piece, dump, read, read_piece};
-pub use check::{BATCH_BYTES_MAX, COST_MAX_BEFORE, Limits, WHOLE_BYTES_MAX};
+pub use check::{BATCH_BYTES_MAX, Limits, SESSION_COST_MAX, WHOLE_BYTES_MAX};
 pub use check::{check, keys, reads, rows};
 pub use growth::Growth;
 pub use pieces::{PIECE_BYTES, PIECE_COST, Pieces};

@@ -10,8 +10,6 @@ use crate::keyspace::bucket::END;
 use base::{NodeId, ShardId};
 use partition::{LogId, PARTITIONS_MAX};
 
-/// The apply level from which on there are logs.
-pub const LOGS_LEVEL: u32 = 11;
 /// The most logs in a cluster. Nodes send each other the whole map in one message.
 const LOGS_MAX: usize = 16_384;
 /// What the record of a log has in the place of a bucket's number.

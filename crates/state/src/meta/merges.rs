@@ -15,7 +15,7 @@ use base::{Bytes, ShardId};
 use std::collections::BTreeSet;
 
 /// The apply level from which on shards are merged.
-pub const MERGES_LEVEL: u32 = 12;
+const MERGES_LEVEL: u32 = 12;
 
 impl ClusterMap {
     /// Whether a shard gives or receives keys in a split or a merge.

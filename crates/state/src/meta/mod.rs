@@ -10,8 +10,9 @@
 //! more once the leaders have seen to that; then it can be *removed*, which ends its incarnation as a
 //! replacement does.
 //!
-//! The *apply level* says which commands may enter logs. It is the lowest level that every node
-//! supports, it never sinks, and a node that does not reach it is refused.
+//! The *apply level* is the number of the [`ClusterVersion`]. It is the lowest level that every node
+//! has registered, it never sinks, and a node that does not reach it is refused. The checks for
+//! lower levels in this module remain because the logs of earlier releases must replay as they did.
 //!
 //! Everything is small and read on every step of a node, so the [`ClusterMap`] in memory is the
 //! whole of it; rows are written for whoever starts next. Only the entries of very many shards lie
@@ -37,14 +38,12 @@ pub use index::{
     Boundary, Entry, Flush, FlushedBucket, INDEX_LEVEL, Index, META_BUCKET, META_NAME,
     META_REPLICAS,
 };
-pub use logs::LOGS_LEVEL;
-pub use merges::MERGES_LEVEL;
-pub use replicas::{DEFAULT_REPLICAS, REPLICAS_LEVEL, Replicated, Scope};
+pub use replicas::{DEFAULT_REPLICAS, Replicated, Scope};
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
 
 use crate::changes::{Change, Changes, RowKey, Space};
 use base::codec::{DecodeError, Reader, Writer};
-use base::{Bytes, ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
+use base::{Bytes, ClusterId, ClusterVersion, Incarnation, NodeId, ReplicaId, ShardId};
 use pack::encoded;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +89,7 @@ pub struct NodeRecord {
     pub protocol_min: u32,
     /// The newest peer protocol that it speaks.
     pub protocol_max: u32,
-    /// The highest apply level that it supports; 0 until it registers.
+    /// The highest apply level that it agrees to; 0 until it registers.
     pub apply_level: u32,
 }
 
@@ -171,6 +170,11 @@ pub enum Command {
         node: NodeId,
         /// The zone's name; empty: none.
         zone: String,
+    },
+    /// An operator ends an upgrade: every node has this apply level, also those that held it back.
+    Finalize {
+        /// The level.
+        level: u32,
     },
     /// A drained node leaves for good.
     Remove {
@@ -288,41 +292,6 @@ pub enum Command {
         /// The command.
         command: Box<Command>,
     },
-}
-
-impl Command {
-    /// Whether it is about buckets.
-    pub fn is_of_buckets(&self) -> bool {
-        matches!(
-            self,
-            Command::CreateBucket(_) | Command::DropBucket { .. } | Command::MoveBucket { .. }
-        )
-    }
-
-    /// Whether it is about a merge.
-    pub fn is_of_merges(&self) -> bool {
-        matches!(self, Command::Merge { .. } | Command::EndMerge { .. })
-    }
-
-    /// Whether it is about logs.
-    pub fn is_of_logs(&self) -> bool {
-        matches!(
-            self,
-            Command::CreateLogs { .. } | Command::DropLogs { .. } | Command::DropLogsUpTo { .. }
-        )
-    }
-
-    /// Whether it is about buckets with shards of their own.
-    pub fn is_of_shards(&self) -> bool {
-        matches!(
-            self,
-            Command::CreateSharded { .. }
-                | Command::PlaceSpan { .. }
-                | Command::EndMove { .. }
-                | Command::SplitSpan { .. }
-                | Command::EndSplit { .. }
-        )
-    }
 }
 
 /// What a command of the `meta` shard answers.
@@ -479,6 +448,17 @@ impl ClusterMap {
         row.end()
     }
 
+    /// The release whose formats the cluster may use.
+    pub fn version(&self) -> ClusterVersion {
+        ClusterVersion::of_level(self.apply_level)
+    }
+
+    /// Whether every node has registered with a release that may be a peer. Until then no shard is
+    /// created or moved. It is also false for a map that has not been read yet.
+    pub fn is_formed(&self) -> bool {
+        self.apply_level >= ClusterVersion::PREVIOUS.level()
+    }
+
     /// Whether a replica lived in a data directory that was replaced, and so is gone for good.
     /// Founders' replicas have their node's number, all later ones the directory's incarnation.
     pub fn is_gone(&self, replica: ReplicaId, node: NodeId) -> bool {
@@ -513,6 +493,10 @@ impl ClusterMap {
             Command::Drain { node, draining } => self.drain(*node, *draining, changes),
             Command::Zone { node, zone } => self.set_zone(*node, zone, changes),
             Command::Remove { node } => self.remove(*node, changes),
+            Command::Finalize { level } => {
+                self.finalize(*level, changes);
+                Ok(())
+            }
             Command::CreateBucket(wanted) => {
                 let made = self.create_bucket(wanted, changes);
                 return made.map_or_else(|refused| refused, Answer::Bucket);
@@ -606,6 +590,14 @@ impl ClusterMap {
         self.put_node(record.clone(), changes);
         self.raise_level(changes);
         Ok(())
+    }
+
+    fn finalize(&mut self, apply_level: u32, changes: &mut Changes) {
+        let behind = self.nodes.values().filter(|record| record.apply_level < apply_level);
+        for record in Vec::from_iter(behind.cloned()) {
+            self.put_node(NodeRecord { apply_level, ..record }, changes);
+        }
+        self.raise_level(changes);
     }
 
     fn raise_level(&mut self, changes: &mut Changes) {

@@ -353,6 +353,10 @@ impl Command {
                 out.u8(5);
                 out.u64(node.0);
             }
+            Command::Finalize { level } => {
+                out.u8(24);
+                out.u32(*level);
+            }
             Command::CreateBucket(record) => {
                 out.u8(6);
                 record.encode(out);
@@ -514,6 +518,7 @@ impl Command {
             20 => Command::EndFlush(Flush::decode(reader)?),
             22 => Command::SetReplicas { of: Replicated::decode(reader)?, count: reader.u8()? },
             23 => Command::DropLogsUpTo { set: reader.u128()?, newest: ShardId(reader.u64()?) },
+            24 => Command::Finalize { level: reader.u32()? },
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

@@ -16,7 +16,7 @@ use base::codec::{DecodeError, Reader, Writer};
 use std::collections::BTreeSet;
 
 /// The apply level from which on numbers of replicas can be changed.
-pub const REPLICAS_LEVEL: u32 = 17;
+const REPLICAS_LEVEL: u32 = 17;
 /// The default of a new cluster. A smaller cluster has one replica on each node.
 pub const DEFAULT_REPLICAS: u8 = 3;
 /// How many replicas survive the loss of two nodes.

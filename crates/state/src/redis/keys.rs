@@ -136,9 +136,6 @@ pub(super) fn restore(on: &mut Call) -> CommandResult {
     if longest > VALUE_BYTES_MAX {
         return Err(too_large("value", longest as u64, VALUE_BYTES_MAX as u64));
     }
-    if matches!(value, Value::ExpiringHash(_)) {
-        on.check_fields_may_expire()?;
-    }
     on.remove_key(key);
     on.keep_value(key, value)?;
     if ttl > 0 {

@@ -10,8 +10,7 @@ use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
 use crate::users::{
-    self, ACCESS_KEYS_LEVEL, BUCKET, DEFAULT, INCARNATIONS_KEY, Incarnations, KEY, QUOTAS_LEVEL,
-    RuleError, User, Users,
+    self, BUCKET, DEFAULT, INCARNATIONS_KEY, Incarnations, KEY, RuleError, User, Users,
 };
 use base::Bytes;
 
@@ -54,12 +53,6 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
             );
         }
         user.take(word).map_err(|why| rule_error(word, why))?;
-    }
-    if !user.access_keys.is_empty() && on.executor.apply_level() < ACCESS_KEYS_LEVEL {
-        return Err("ERR access keys need a newer version on every node; finish the upgrade".into());
-    }
-    if user.quota.is_set() && on.executor.apply_level() < QUOTAS_LEVEL {
-        return Err("ERR quotas need a newer version on every node; finish the upgrade".into());
     }
     let is_taken = |id: &&String| users.values().any(|other| other.access_keys.contains_key(*id));
     if let Some(id) = user.access_keys.keys().find(is_taken) {

@@ -1,15 +1,11 @@
 //! The secrets of a user that only administrators may see: verifiers and access keys.
 //!
 //! A stored password is `pbkdf2:ROUNDS:SALT:HASH`, which may be followed by `:VERIFIERS` for SCRAM
-//! and MySQL. Older versions keep that suffix and ignore it.
+//! and MySQL.
 //!
-//! The rule `accesskey:ID:SECRET` adds an access key, and `noaccesskey:ID` removes it. Older versions
-//! would disable a user with such a rule, so it needs [`ACCESS_KEYS_LEVEL`].
+//! The rule `accesskey:ID:SECRET` adds an access key, and `noaccesskey:ID` removes it.
 
 use super::{RuleError, User};
-
-/// The apply level from which users may have access keys.
-pub const ACCESS_KEYS_LEVEL: u32 = 11;
 
 /// Splits a stored password into its hash and its verifiers, which may be empty.
 pub fn split_verifiers(seal: &[u8]) -> (&[u8], &[u8]) {

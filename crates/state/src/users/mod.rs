@@ -35,9 +35,9 @@ mod service;
 
 pub use category::Category;
 pub use check::{Denied, PathAccess};
-pub use credentials::{ACCESS_KEYS_LEVEL, split_verifiers};
+pub use credentials::split_verifiers;
 pub use incarnations::{INCARNATIONS_KEY, Incarnations};
-pub use quota::{QUOTAS_LEVEL, Quota};
+pub use quota::Quota;
 pub use rule::{Permission, RuleError, Rules};
 
 use crate::keyspace::{BUCKETS, Bucket, lock};

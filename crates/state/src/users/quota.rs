@@ -1,11 +1,6 @@
 //! A user's quota, as the rules `maxconnections:N`, `maxrequests:N` and `maxbytes:N` set it.
-//!
-//! Older versions would disable a user with such a rule, so it needs [`QUOTAS_LEVEL`].
 
 use super::RuleError;
-
-/// The apply level from which users may have quotas.
-pub const QUOTAS_LEVEL: u32 = 16;
 
 /// What a user may use on each node, over all protocols together. 0 means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

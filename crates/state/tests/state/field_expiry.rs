@@ -12,22 +12,17 @@ struct Leader {
     rows: BTreeMap<RowKey, Bytes>,
     applied: Stamp,
     now_ms: u64,
-    apply_level: u32,
 }
 
 impl Rows for Leader {
     fn get(&self, key: &RowKey) -> Option<Bytes> {
         self.rows.get(key).cloned()
     }
-
-    fn apply_level(&self) -> u32 {
-        self.apply_level
-    }
 }
 
 impl Leader {
     fn new() -> Leader {
-        Leader { rows: BTreeMap::new(), applied: Stamp(0), now_ms: 1000, apply_level: 10 }
+        Leader { rows: BTreeMap::new(), applied: Stamp(0), now_ms: 1000 }
     }
 
     fn log(&mut self, command: &Command) -> underpin_state::Reply {
@@ -166,18 +161,4 @@ fn the_sweep_frees_expired_fields_of_a_hash_that_stays() {
     while leader.sweep() {}
     assert!(leader.rows.len() < 10, "{} rows are left", leader.rows.len());
     assert_eq!((leader.number("HLEN h"), leader.number("PTTL h")), (1, 99_990));
-}
-
-#[test]
-fn no_field_expires_while_an_older_node_is_in_the_cluster() {
-    let mut leader = Leader { apply_level: 9, ..Leader::new() };
-    leader.answer("HSETEX h FIELDS 1 a 1");
-    let before = leader.rows.clone();
-    for line in ["HEXPIRE h 9 FIELDS 1 a", "HSETEX h EX 9 FIELDS 1 b 1", "HGETEX h EX 9 FIELDS 1 a"]
-    {
-        assert!(
-            matches!(leader.answer(line), Answer::Error(text) if text.starts_with(b"TRYAGAIN"))
-        );
-    }
-    assert!(before.len() == 1 && leader.rows == before);
 }

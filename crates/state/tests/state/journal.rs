@@ -15,7 +15,6 @@ type Table = BTreeMap<RowKey, Bytes>;
 struct View<'a> {
     rows: &'a Table,
     cache: Option<&'a CollectionCache>,
-    level: u32,
     cold: &'a BTreeSet<RowKey>,
     missed: RefCell<Vec<RowKey>>,
 }
@@ -37,10 +36,6 @@ impl Rows for View<'_> {
         !self.missed.borrow().is_empty()
     }
 
-    fn apply_level(&self) -> u32 {
-        self.level
-    }
-
     fn collection_cache(&self) -> Option<&dyn Any> {
         self.cache.map(|cache| cache as _)
     }
@@ -49,7 +44,6 @@ impl Rows for View<'_> {
 struct Leader {
     rows: Table,
     cache: Option<CollectionCache>,
-    level: u32,
     cold: BTreeSet<RowKey>,
     now: Stamp,
     /// How many pages have been written.
@@ -83,8 +77,8 @@ fn say(answer: &Answer) -> Vec<String> {
 impl Leader {
     fn new() -> Leader {
         let (rows, cold, cache) = (Table::new(), BTreeSet::new(), CollectionCache::new(4 << 20));
-        let (level, now) = (kv::JOURNALS_LEVEL, Stamp(1_000 * MS));
-        Leader { rows, cache: Some(cache), level, cold, now, pages_written: 0 }
+        let now = Stamp(1_000 * MS);
+        Leader { rows, cache: Some(cache), cold, now, pages_written: 0 }
     }
 
     /// Runs a command until it has all its rows, without applying its changes.
@@ -102,7 +96,7 @@ impl Leader {
 
     fn view<'a>(&'a self, rows: &'a Table) -> View<'a> {
         let (cache, missed) = (self.cache.as_ref(), RefCell::default());
-        View { rows, cache, level: self.level, cold: &self.cold, missed }
+        View { rows, cache, cold: &self.cold, missed }
     }
 
     fn log(&mut self, command: &Command) -> Reply {
@@ -296,10 +290,10 @@ fn deep_busy_values_equal_their_model() {
 #[test]
 fn a_page_is_written_once_for_several_changes_and_the_journal_stays_bounded() {
     let (mut with, mut without) = (Leader::new(), Leader::new());
-    without.level = kv::JOURNALS_LEVEL - 1;
+    without.cache = None;
     with.fill_and_change(200);
     without.fill_and_change(200);
-    assert!(without.rows.keys().all(|at| !is_of_journal(at)), "an earlier version cannot read one");
+    assert!(without.rows.keys().all(|at| !is_of_journal(at)));
     assert!(5 * with.pages_written < without.pages_written, "{}", with.pages_written);
     let pages = with.rows.keys().filter(|at| is_page(at)).count();
     assert!((1..pages * 600).contains(&with.journal_bytes()), "{}", with.journal_bytes());

@@ -337,6 +337,7 @@ impl Loaded {
                 _ => None,
             },
             compresses_tables: self.text("storage.compression") == "lz4",
+            holds_upgrade: self.text("upgrade.finalize") == "manual",
             lease_reads: self.text("raft.reads") == "lease",
             multicast_channels: match self.values.get("pubsub.multicast_channels") {
                 Some((Value::List(patterns), _)) => patterns.clone(),

@@ -104,6 +104,8 @@ pub struct Config {
     pub zookeeper_super: Option<String>,
     /// Whether strong reads may rest on a leader's lease.
     pub lease_reads: bool,
+    /// Whether an upgrade waits for `underpin upgrade finalize`.
+    pub holds_upgrade: bool,
     /// Whether new tables are compressed.
     pub compresses_tables: bool,
     /// Patterns of the channels that are published over a multicast tree.

@@ -757,6 +757,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "upgrade.finalize",
+        section: "upgrade",
+        key: "finalize",
+        kind: Kind::Choice(&["automatic", "manual"]),
+        default: "automatic",
+        about: &[
+            "With `manual` on any node, the cluster writes only what the previous release can read",
+            "until you run `underpin upgrade finalize`, so nodes can go back to that release.",
+        ],
+    },
+    Setting {
         full_name: "logging.level",
         section: "logging",
         key: "level",

@@ -94,7 +94,7 @@ pub enum LinkKind {
     /// with an empty message or a refusal, and from then on passes bytes on in both directions.
     /// Only for peers that speak version 2 of the protocol.
     Tunnel,
-    /// The log entries of topics. Only for peers that speak version 3 of the protocol.
+    /// The log entries of topics.
     Topics,
 }
 
@@ -351,7 +351,8 @@ impl Handshake {
         if protocol < ours.protocol.0.max(theirs.protocol.0) {
             return Err(format!(
                 "no common protocol version: {} speaks {} to {}, {} speaks {} to {}; upgrade the \
-                 older one, one release at a time",
+                 older one. A node runs only beside the previous release, and only until the \
+                 upgrade is finalized; to skip a release, stop all nodes and upgrade them together",
                 ours.node,
                 ours.protocol.0,
                 ours.protocol.1,

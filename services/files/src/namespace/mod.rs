@@ -9,7 +9,7 @@
 //! | `u` bucket 0 key 0 upload | an [`Upload`] |
 //! | `p` upload number | a [`Part`] |
 //! | `n` kind bucket | the counters of its [`quota`] |
-//! | `f` | the mark of a finished [upgrade](crate::upgrade) |
+//! | `f` | a mark that only 0.2 writes and reads |
 //!
 //! Neither names nor keys contain a zero byte, so rows are in the order that listings need, and the
 //! history of a key does not slow down a listing of objects. Each row that names a blob owns one

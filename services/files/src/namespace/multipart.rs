@@ -31,7 +31,6 @@ pub struct Completion {
     pub checksum: Option<Checksum>,
     /// Whether it expects a checksum of the whole object, if it says so.
     pub full_object: Option<bool>,
-    pub keeps_part_checksums: bool,
     pub size: Option<i64>,
     pub condition: Condition,
 }
@@ -178,7 +177,7 @@ fn assemble(upload: Upload, parts: &[Part], asked: &Completion, now_ms: u64) -> 
     let has_type =
         checksum.is_none() || asked.full_object.is_none_or(|it| it == upload.full_object);
     ensure(has_type, Code::BadDigest, "The upload was created with another checksum type.")?;
-    let kept = checksum.iter().filter(|_| asked.keeps_part_checksums).flat_map(|it| &it.1);
+    let kept = checksum.iter().flat_map(|it| &it.1);
     let object = Object {
         part_checksums: kept.map(|(value, _)| (*value).to_owned()).collect(),
         modified_ms: now_ms,

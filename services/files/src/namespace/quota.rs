@@ -21,7 +21,6 @@ use super::rows::Row;
 use super::{Bucket, FILES, Head, Namespace, Object, Part, Upload, VersionId, Versioning};
 use super::{bucket_key, buckets, head_key, objects::Source, part_key, parts_prefix};
 use crate::error::{Error, Result};
-use crate::upgrade;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use futures_util::future::join;
@@ -53,7 +52,7 @@ const PAGE_ROWS: usize = 500;
 pub const RESTORE: Rule = Rule::Mixed(Mixed {
     bucket: FILES,
     role: |key| match key {
-        _ if key.starts_with(MARK.as_bytes()) || key == upgrade::MARK.as_bytes() => Role::Local,
+        _ if key.starts_with(MARK.as_bytes()) || key == b"f" => Role::Local,
         [b'd', ..] => Role::Local,
         [b'n', ..] => Role::Auxiliary,
         _ => Role::Data,

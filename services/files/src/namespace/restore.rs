@@ -51,15 +51,6 @@ impl Restored {
         Ok(Restored::Version { bucket, key: name()?, object: Box::new(object) })
     }
 
-    /// Whether earlier versions cannot read it.
-    pub fn is_extended(&self) -> bool {
-        match self {
-            Restored::Bucket(bucket) => bucket.is_extended(),
-            Restored::Version { object, .. } => object.is_extended(),
-            Restored::Part { .. } => false,
-        }
-    }
-
     fn extents(&self) -> &[Extent] {
         match self {
             Restored::Bucket(_) => &[],

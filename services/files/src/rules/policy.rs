@@ -32,8 +32,6 @@ struct Statement {
     /// Patterns of `BUCKET` or `BUCKET/KEY`, each with its text.
     resources: Selection<(Pattern, String)>,
     conditions: Vec<Condition>,
-    /// Whether it has anything that earlier versions refuse.
-    is_extended: bool,
 }
 
 /// A field such as `Action`, or its opposite such as `NotAction`.
@@ -111,11 +109,6 @@ impl Policy {
         let mut conditions = self.0.iter().flat_map(|statement| &statement.conditions);
         conditions.any(|condition| matches!(condition.key, Key::ExistingTag(_)))
     }
-
-    /// Whether earlier versions cannot read it.
-    pub fn is_extended(&self) -> bool {
-        self.0.iter().any(|statement| statement.is_extended)
-    }
 }
 
 impl Statement {
@@ -150,9 +143,7 @@ impl Statement {
         })?;
         let conditions = fields.get("Condition").map(Condition::parse_all).transpose();
         let conditions = conditions.map_err(|why| malformed(&why))?.unwrap_or_default();
-        let mut arns = one_or_many(&statement["Resource"]).iter().filter_map(Value::as_str);
-        let is_extended = !others.is_empty() || arns.any(|arn| arn == "*" || arn.contains("${"));
-        Ok(Statement { effect, principals, actions, resources, conditions, is_extended })
+        Ok(Statement { effect, principals, actions, resources, conditions })
     }
 
     fn parse_principals(statement: &Value, effect: Effect) -> Result<Selection<Principal>> {

@@ -43,7 +43,7 @@ pub async fn put_bucket_acl(
         "",
         Details { requested, ..Details::default() },
     )?;
-    check_allowed(api, visit.bucket()?, acl).await?;
+    check_allowed(visit.bucket()?, acl)?;
     api.namespace.change_bucket(&request.input.bucket, &|it| it.options.acl = acl).await?;
     answer(Default::default())
 }
@@ -73,7 +73,7 @@ pub async fn put_object_acl(
     let requested = Some(&Attributes { acl, ..Attributes::default() });
     let found =
         visit.find(names, key, Details { version, requested, ..Details::default() }).await?;
-    check_allowed(api, visit.bucket()?, acl).await?;
+    check_allowed(visit.bucket()?, acl)?;
     if found.attributes.acl != acl {
         let change = &|attributes: &mut Attributes| attributes.acl = acl;
         let how = Amendment { change, event: Some("ObjectAcl:Put"), bypass: Bypass::Nothing };
@@ -113,7 +113,6 @@ pub async fn put_public_access_block(
         refuses_policies: given.block_public_policy == Some(true),
         restricts_policies: given.restrict_public_buckets == Some(true),
     });
-    api.upgrade.require().await?;
     api.namespace.change_bucket(&bucket.name, &|it| it.options.public_block = block).await?;
     answer(Default::default())
 }
@@ -160,7 +159,6 @@ pub async fn put_bucket_ownership_controls(
     let [rule] = &request.input.ownership_controls.rules[..] else {
         return Err(Error::new(Code::MalformedXML, "OwnershipControls needs exactly one Rule."));
     };
-    api.upgrade.require().await?;
     let change = |bucket: &mut Bucket| set_ownership(bucket, rule.object_ownership.as_str());
     api.namespace.try_change_bucket(&bucket.name, &change).await?;
     answer(Default::default())
@@ -218,7 +216,7 @@ pub fn of_headers(headers: &HeaderMap) -> Result<Acl> {
 }
 
 /// Checks that a bucket or one of its objects may get an ACL.
-pub async fn check_allowed(api: &Api, bucket: &Bucket, acl: Acl) -> Result<()> {
+pub fn check_allowed(bucket: &Bucket, acl: Acl) -> Result<()> {
     if acl == Acl::Private {
         return Ok(());
     }
@@ -228,8 +226,7 @@ pub async fn check_allowed(api: &Api, bucket: &Bucket, acl: Acl) -> Result<()> {
     }
     let is_blocked = bucket.options.public_block.is_some_and(|block| block.refuses_acls);
     let why = "The bucket's public access block refuses public ACLs (BlockPublicAcls).";
-    ensure(!is_blocked, Code::AccessDenied, why)?;
-    api.upgrade.require().await
+    ensure(!is_blocked, Code::AccessDenied, why)
 }
 
 /// The canned ACL that a request names, or that has the same grants as its document.

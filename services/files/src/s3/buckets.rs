@@ -5,7 +5,7 @@ use super::{Answer, Api, acls, answer, attributes, tags, time};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
 use crate::namespace::lock::BucketLock;
-use crate::namespace::rows::{Attributes, Row};
+use crate::namespace::rows::Attributes;
 use crate::namespace::{Bucket, Versioning};
 use crate::rules::facts::Details;
 use crate::rules::policy::Policy;
@@ -47,10 +47,6 @@ pub async fn create_bucket(
         visit.check((MANAGE, "s3:PutBucketObjectLockConfiguration"), "")?;
         (bucket.options.lock, bucket.versioning) =
             (Some(BucketLock::default()), Versioning::Enabled);
-    }
-    match bucket.is_extended() {
-        true => api.upgrade.require().await?,
-        false => api.upgrade.probe(),
     }
     api.namespace.create_bucket(bucket).await?;
     answer(CreateBucketOutput { location: Some(format!("/{name}")) })
@@ -158,9 +154,6 @@ pub async fn put_bucket_policy(
     let is_blocked = bucket.options.public_block.is_some_and(|block| block.refuses_policies);
     let why = "The bucket's public access block refuses public policies (BlockPublicPolicy).";
     ensure(!is_blocked || !policy.is_public(), Code::AccessDenied, why)?;
-    if policy.is_extended() {
-        api.upgrade.require().await?;
-    }
     api.namespace.change_bucket(&bucket.name, &|it| it.policy = Some(json.clone())).await?;
     answer(Default::default())
 }

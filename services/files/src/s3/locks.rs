@@ -56,7 +56,6 @@ pub async fn put_object_lock_configuration(
     let why = "ObjectLockEnabled must be Enabled. Object Lock cannot be disabled.";
     ensure(is_enabled, Code::MalformedXML, why)?;
     let lock = Some(BucketLock { default: given.rule.map(default_retention).transpose()? });
-    api.upgrade.require().await?;
     api.namespace.change_bucket(&bucket.name, &|it| it.options.lock = lock).await?;
     answer(Default::default())
 }

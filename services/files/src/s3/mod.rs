@@ -51,7 +51,6 @@ pub use reads::stream;
 use crate::error::Result;
 use crate::metrics::Metrics;
 use crate::namespace::Namespace;
-use crate::upgrade::Upgrade;
 use axum::http::HeaderMap;
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
@@ -62,7 +61,6 @@ pub struct Api {
     pub context: kit::Context,
     pub namespace: Namespace,
     pub metrics: Metrics,
-    pub upgrade: Upgrade,
 }
 
 /// The library's view of the [`Api`].

@@ -59,7 +59,6 @@ pub async fn put_bucket_notification_configuration(
     let of_topics = topics::permissions::context(&api.context);
     for subscription in &subscriptions {
         of_topics.authorize(caller, &topics::permissions::WRITE, &subscription.topic)?;
-        api.upgrade.require().await?;
         namespace.events.check(&sample, subscription).await?;
     }
     namespace

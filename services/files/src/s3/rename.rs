@@ -85,12 +85,7 @@ async fn rename(api: &Api, mut request: S3Request<Body>) -> Answer<Body> {
     let visit = api.visit(&who, bucket).await?;
     let token = match (header(&request.headers, "x-amz-client-token"), &renames[..]) {
         (None | Some(""), _) => None,
-        // SDKs always send a token, and earlier versions cannot read a row that has one.
-        (Some(token), [(from, _)]) => api
-            .upgrade
-            .is_done()
-            .await?
-            .then(|| hex(&Sha256::digest(format!("{token}\0{from}"))[..16])),
+        (Some(token), [(from, _)]) => Some(hex(&Sha256::digest(format!("{token}\0{from}"))[..16])),
         _ => return Err(Error::not_implemented("x-amz-client-token for several renames")),
     };
     for (from, to) in &renames {

@@ -132,7 +132,6 @@ pub async fn complete_multipart_upload(
         parts: parts.into_iter().map(listed).collect::<Result<_>>()?,
         checksum: Checksum::take(checksum_fields!(input))?,
         full_object: input.checksum_type.as_ref().map(|it| it.as_str() == "FULL_OBJECT"),
-        keeps_part_checksums: api.upgrade.is_done().await?,
         size: input.mpu_object_size,
         condition: attributes::condition(&headers)?,
     };

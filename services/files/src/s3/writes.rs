@@ -90,7 +90,7 @@ pub async fn admit_upload(
     }
     if attributes.acl != Acl::Private {
         visit.check_with(PUT_ACL, key, details)?;
-        acls::check_allowed(visit.api, bucket, attributes.acl).await?;
+        acls::check_allowed(bucket, attributes.acl)?;
     }
     let retention = lock.retention.map(|_| locks::PUT_RETENTION);
     for permission in retention.into_iter().chain(lock.legal_hold.map(|_| locks::PUT_LEGAL_HOLD)) {

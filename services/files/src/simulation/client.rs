@@ -175,7 +175,6 @@ impl Client {
                     parts: vec![(number.into(), hex(&md5_of(size)), None)],
                     checksum: None,
                     full_object: None,
-                    keeps_part_checksums: false,
                     size: None,
                     condition,
                 };

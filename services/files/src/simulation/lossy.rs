@@ -54,6 +54,16 @@ impl Backend for Lossy {
         self.memory.scan(bucket, keys, limit, time)
     }
 
+    fn scan_backward(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        limit: usize,
+        time: Duration,
+    ) -> Reply<Page> {
+        self.memory.scan_backward(bucket, keys, limit, time)
+    }
+
     fn position(&self, bucket: Bucket, keys: KeyRange, time: Duration) -> Reply<Position> {
         self.memory.position(bucket, keys, time)
     }

@@ -1,11 +1,11 @@
-//! Writes rows in the way of earlier versions, for as long as the lanes cannot be opened.
+//! Writes rows together with the head, until the lanes are open.
 //!
 //! All commits that queued up during one write form the next batch. They share a timestamp, since
 //! their locks keep their keys apart. A batch is one transaction of the handle: the new versions,
 //! the replaced ones, the feed entries, the counters and the head.
 //!
-//! While some node does not even know provisional versions, the chunks of a large transaction are
-//! applied before any other commit. If that is interrupted, the next manager continues it.
+//! The data of an earlier release may have a large transaction that has committed and is not
+//! applied yet. Its chunks are applied before any other commit.
 
 use super::Manager;
 use super::writer::{Failure, Replaced, Writer};
@@ -44,25 +44,6 @@ pub(super) async fn commit_inline(
     writer.write(batch, head).await?;
     writer.manager.metrics.batches.add(1);
     Ok(outcomes)
-}
-
-pub(super) async fn commit_alone(
-    writer: &mut Writer,
-    request: &CommitRequest,
-    time_ms: u64,
-) -> Result<Committed, Failure> {
-    assert!(writer.head.reserved.is_empty(), "a cluster is never downgraded");
-    let (holder, staged) = (request.claim.holder, writer.staged(request).await?);
-    let (mut batch, head) = writer.next_head();
-    let mut target = head.applied;
-    target.timestamp += 1;
-    batch.add_destroys(&request.destroys, target.timestamp);
-    let committed = batch.add_outcome(&request.summary(staged.event_bytes), &mut target);
-    let pending = Pending { holder, staged, next_chunk: 0, time_ms, target };
-    writer.write(batch, Head { pending: Some(pending), ..head }).await?;
-    writer.manager.metrics.batches.add(1);
-    finish_pending(writer).await.map_err(|Replaced| Failure::Replaced)?;
-    Ok(committed)
 }
 
 /// Applies the rest of a large transaction. It has committed, so there is no giving up.

@@ -1,16 +1,13 @@
-//! Watches the nodes: frees the locks of those that have gone silent, and notices when the last one
-//! has been upgraded.
+//! Watches the nodes: frees the locks of those that have gone silent.
 //!
 //! Silence counts only while the manager itself works. So a cluster that has lost its quorum for a
 //! while, or a manager that has paused, takes nobody's locks.
 
 use super::Manager;
 use super::roster::Roster;
-use crate::nodes::{self, NodeRequest};
-use handle::peers::Peers;
 use std::sync::Arc;
 
-pub async fn run(manager: Arc<Manager>, peers: Option<Peers>, mut roster: Roster) {
+pub async fn run(manager: Arc<Manager>, mut roster: Roster) {
     let (db, options, tick) = (&manager.db, &manager.options, manager.options.tick());
     let mut works_since = db.now();
     loop {
@@ -28,20 +25,6 @@ pub async fn run(manager: Arc<Manager>, peers: Option<Peers>, mut roster: Roster
             expire(&manager, &mut roster, &silent).await;
             let long_ago = deadline.saturating_sub(options.resolve_timeout);
             manager.state().holders.forget_clients(deadline, long_ago);
-        }
-        if let Some(peers) = &peers {
-            if !roster.is_upgraded
-                && nodes::all_answer(peers, NodeRequest::Identify, tick / 2).await
-            {
-                (roster.is_upgraded, manager.state().is_upgraded) = (true, true);
-                // If this fails, the next manager asks the nodes again.
-                let _ = roster.store(db).await;
-            }
-            if !manager.state().all_know_lanes
-                && nodes::all_answer(peers, NodeRequest::KnowsLanes, tick / 2).await
-            {
-                manager.state().all_know_lanes = true;
-            }
         }
         while manager.state().holders.sweep() {
             db.sleep(tick / 1_000).await;

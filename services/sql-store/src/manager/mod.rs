@@ -31,7 +31,6 @@ use crate::message::{
     Admission, Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, Newest, OnConflict,
     Reply, Request, SessionId, Target,
 };
-use crate::nodes::{self, NodeRequest};
 use crate::queue::Filled;
 use crate::signal::Stop;
 use crate::steps::Steps;
@@ -101,9 +100,6 @@ struct State {
     wants_head: bool,
     /// Whether a node waits for the lanes to be opened.
     wants_lanes: bool,
-    /// Whether every node knows provisional versions.
-    is_upgraded: bool,
-    all_know_lanes: bool,
     filled: Filled,
 }
 
@@ -181,7 +177,6 @@ impl Manager {
             recent_writes: RecentWrites::after(
                 head.applied.timestamp + u64::from(head.pending.is_some()),
             ),
-            all_know_lanes: sequencer.is_some() || peers.is_none(),
             sequencer,
             horizon: tenure.horizon,
             lease_until: Duration::ZERO,
@@ -192,7 +187,6 @@ impl Manager {
             large: BTreeMap::new(),
             wants_head: false,
             wants_lanes: false,
-            is_upgraded: false,
             filled: Filled::default(),
         };
         let manager = Arc::new(Manager {
@@ -214,15 +208,6 @@ impl Manager {
         let unpublished = inherited::load(&db, &head).await?;
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
         let (mut reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
-        roster.is_upgraded |= all_reported;
-        manager.state().is_upgraded = roster.is_upgraded;
-        if let Some(peers) =
-            peers.as_ref().filter(|_| all_reported && !manager.state().all_know_lanes)
-        {
-            let timeout = manager.options.tick() / 2;
-            let all_answer = nodes::all_answer(peers, NodeRequest::KnowsLanes, timeout).await;
-            manager.state().all_know_lanes = all_answer;
-        }
         writer.finish_unprotected(&unpublished).await.map_err(|_| replaced())?;
         for report in &mut reports {
             report.holders.retain(|it| !unpublished.contains_key(&it.claim.holder));
@@ -242,7 +227,7 @@ impl Manager {
         manager.spawn("sql-batches", batches::watch(Arc::clone(&manager)));
         let awaits_nodes = manager.epoch > 1 && !all_reported;
         manager.spawn("sql-collector", collector::run(Arc::clone(&manager), awaits_nodes));
-        manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), peers, roster));
+        manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), roster));
         Ok(manager)
     }
 
@@ -562,10 +547,7 @@ impl State {
     /// The first commit of a store is written without them. It may be all that a reader leaves, and
     /// a [restore](crate::restore) must still be able to fence such a store by its head.
     fn can_open_lanes(&self) -> bool {
-        self.all_know_lanes
-            && self.is_upgraded
-            && self.applied.timestamp > 0
-            && self.large.is_empty()
+        self.applied.timestamp > 0 && self.large.is_empty()
     }
 
     fn has_batch_of_session(&self, claim: &Claim) -> bool {

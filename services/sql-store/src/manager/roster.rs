@@ -3,7 +3,7 @@
 //! A node cannot know whether the manager has given its locks to others while it was silent. So the
 //! manager revokes that node's tickets here before it frees any of its locks. A manager that takes
 //! over revokes the tickets of all nodes that did not report. Each takeover passes the record on to
-//! the next epoch. Managers of earlier versions and restores do not, which revokes everything.
+//! the next epoch. Restores do not, which revokes everything.
 
 use super::replaced;
 use crate::layout::{BUCKET, Decoded, Field, TENURE, Tenure, fields};
@@ -24,8 +24,8 @@ pub struct Roster {
     /// The oldest ticket that is valid, for the clients that are not listed.
     floor: Ticket,
     floors: Vec<(u64, Ticket)>,
-    /// Whether all nodes have been seen to know provisional versions.
-    pub is_upgraded: bool,
+    /// Tells a manager of 0.2 that all nodes know provisional versions.
+    is_upgraded: bool,
 }
 
 fields!(Roster: epoch, floor, floors, is_upgraded);
@@ -40,7 +40,7 @@ impl Roster {
                 epoch,
                 floor: Ticket { epoch, serial: 0 },
                 floors: Vec::new(),
-                is_upgraded: false,
+                is_upgraded: true,
             },
         };
         txn.set(&ELECTIONS, ROSTER, roster.encode());

@@ -6,7 +6,7 @@
 //! the head publishes them. If that is interrupted, by a crash or by a backup, the next manager
 //! continues it.
 //!
-//! While some node is of an earlier version, the writer also writes the [rows](super::earlier).
+//! Until then, the writer also writes the [rows](super::earlier).
 
 use super::inherited::{self, StoredLocks};
 use super::large::{self, Large};
@@ -127,7 +127,6 @@ impl Writer {
         Ok(())
     }
 
-    /// From here on, earlier versions can neither run the manager nor read the feed.
     async fn open_lanes(&mut self) -> Result<(), Replaced> {
         let (mut batch, mut head) = self.next_head();
         let timestamp = head.applied.timestamp;
@@ -205,19 +204,11 @@ impl Writer {
                 later.push(queued);
                 continue;
             }
-            let is_upgraded = self.head.issued.is_some() || self.manager.state().is_upgraded;
-            let result = match is_upgraded {
-                true => match self.reserve(&queued.request, time_ms).await {
-                    Ok(reserved) => {
-                        self.have_written(reserved, queued);
-                        continue;
-                    }
-                    Err(failure) => Err(failure),
-                },
-                false => earlier::commit_alone(self, &queued.request, time_ms).await,
-            };
-            let reply = match result {
-                Ok(committed) => Reply::Committed(committed),
+            let reply = match self.reserve(&queued.request, time_ms).await {
+                Ok(reserved) => {
+                    self.have_written(reserved, queued);
+                    continue;
+                }
                 Err(Failure::Replaced) => return Err(Replaced),
                 Err(Failure::Refused(why)) => Reply::failed(why),
             };

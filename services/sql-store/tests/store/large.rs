@@ -229,31 +229,3 @@ fn deep_a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
         assert_eq!(get(&store.begin(RepeatableRead), "t/7999").await, Some(b("new")));
     });
 }
-
-/// Such a node knows neither provisional versions nor the events that lie below `b`.
-#[test]
-fn large_commits_keep_the_earlier_format_until_the_last_node_is_upgraded() {
-    run(async {
-        let (db, network) = (slow_database(), Network::default());
-        let join = |id| network.join(Node { id, alive: true, ..Node::default() }, &db);
-        let start = |id| {
-            let peers = Some(Peers::new(join(id), "sql"));
-            Store::new(db.clone(), peers, options(), &Default::default())
-        };
-        join(2);
-        let store = start(1);
-        write(&store.session(), "t", ROWS, "old").await;
-        sleep(MINUTE).await;
-        assert_eq!(write(&store.session(), "t", ROWS, "mixed").await.timestamp, 2);
-        assert_eq!(stored(&db, "b").await, 0);
-
-        let heir = start(2);
-        sleep(MINUTE).await;
-        store.stop();
-        set(&heir, "k", None).await;
-        write(&heir.session(), "t", ROWS, "new").await;
-        assert_eq!(stored(&db, "b").await, 1);
-        let feed = heir.read_feed(1, Duration::ZERO).await.unwrap();
-        assert_eq!(Vec::from_iter(feed.into_iter().map(|it| it.events)), ["old", "mixed"]);
-    });
-}

@@ -113,7 +113,7 @@ impl Delivery {
         Ok(self.is_enabled.load(SeqCst))
     }
 
-    /// Allows them for good. Every node must be of a version that knows them.
+    /// Allows them for good.
     pub async fn enable(&self) -> Result<(), db::Error> {
         Queue::enable(self.db()).await?;
         self.alert_all().await;

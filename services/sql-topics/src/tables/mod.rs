@@ -27,11 +27,10 @@ pub use definition::offsets_table;
 use crate::delivery::Delivery;
 use crate::locked;
 use errors::{schema_error, topic_error};
-use futures_util::future::BoxFuture;
 use handle::Pending;
 use schemas::Decoder;
 use sql_query::schema::{Table, TableKind};
-use sql_types::{Error, Result};
+use sql_types::Result;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -46,23 +45,19 @@ pub const SCHEMA_LASTS: Duration = schemas::VALUE_SCHEMA_LASTS;
 /// A node forgets its tables when it has so many, since their topics may be deleted.
 const KNOWN_MAX: usize = 100_000;
 
-/// Tells whether every node of the cluster knows the messages of transactions.
-pub type UpgradeCheck = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
-
 /// The tables as one node knows them.
 pub struct Tables {
     delivery: Arc<Delivery>,
     decoder: Decoder,
-    is_upgraded: UpgradeCheck,
     /// By the name of the topic, each with the time at which its schema was looked up.
     known: Mutex<BTreeMap<String, (Arc<Table>, Duration)>>,
 }
 
 impl Tables {
     /// It sends no request until it is used.
-    pub fn new(delivery: Arc<Delivery>, is_upgraded: UpgradeCheck) -> Arc<Tables> {
+    pub fn new(delivery: Arc<Delivery>) -> Arc<Tables> {
         let decoder = Decoder::new(delivery.topics().database().clone());
-        Arc::new(Tables { delivery, decoder, is_upgraded, known: Mutex::default() })
+        Arc::new(Tables { delivery, decoder, known: Mutex::default() })
     }
 
     /// The table of a topic as it was last [loaded](Tables::load).
@@ -121,10 +116,6 @@ impl Tables {
         let failed = |error: handle::db::Error| topic_error(error.into());
         if self.delivery.is_enabled().await.map_err(failed)? {
             return Ok(());
-        } else if !(self.is_upgraded)().await {
-            let why = "Got temporary error: the first write to a topic or an offset needs every \
-                       node to be up and of a version that knows these tables; finish the upgrade";
-            return Err(Error::new(1297, why));
         }
         self.delivery.enable().await.map_err(failed)
     }

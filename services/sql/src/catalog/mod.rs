@@ -19,7 +19,7 @@ mod schedule;
 pub mod stored;
 
 pub use cache::Cache;
-pub use edit::{Edit, needs_upgrade};
+pub use edit::Edit;
 pub use stored::{Build, StoredTable, StoredView};
 
 use sql_query::Relation;

@@ -89,7 +89,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     }
     if is_copied || is_forced || may_be_stale || unchecked.is_some() {
         let has_rows = has_rows(op, &old.table).await?;
-        match obstacle(op, &old.table, &alteration.new, unchecked.as_ref(), has_rows).await {
+        match obstacle(&old.table, &alteration.new, unchecked.as_ref()) {
             None if has_rows && !requires(changes, Requirement::Lock) => {
                 let rows = match () {
                     () if is_copied => RowWork::Convert,
@@ -278,13 +278,7 @@ pub(super) fn locked_tables(
 }
 
 /// Why writes must wait while the rows are copied or checked, if they must.
-async fn obstacle(
-    op: &Operation<'_>,
-    old: &Table,
-    new: &StoredTable,
-    unchecked: Option<&Table>,
-    has_rows: bool,
-) -> Option<&'static str> {
+fn obstacle(old: &Table, new: &StoredTable, unchecked: Option<&Table>) -> Option<&'static str> {
     Some(match () {
         () if old.temporary => "the table is temporary",
         () if unchecked.is_some_and(|it| !it.foreign_keys.is_empty()) => {
@@ -295,9 +289,6 @@ async fn obstacle(
             "Adding an auto-increment column requires a lock"
         }
         () if !new.unlogged_defaults.is_empty() => "a new default has another value each time",
-        () if has_rows && op.session.engine.processes.any_node_lacks_rebuilds().await => {
-            "not all nodes are upgraded"
-        }
         () => return None,
     })
 }

@@ -1,10 +1,8 @@
 //! One attempt at a statement that changes definitions: its metadata locks, and the edit of the
 //! catalog that makes its effect public.
 
-use super::repair;
 use crate::binlog;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
-use crate::process::{PROGRAMS_RELEASE, SPATIAL_RELEASE};
 use crate::session::Session;
 use crate::session::lock_order::LockOrder;
 use crate::syntax::change::Change;
@@ -106,8 +104,6 @@ impl<'a> Operation<'a> {
 
     pub async fn edit(&mut self) -> Result<Edit> {
         let engine = &self.session.engine;
-        let is_upgraded = repair::is_cluster_upgraded(engine).await;
-        let is_current = engine.processes.all_nodes_have(PROGRAMS_RELEASE).await;
         // A statement that has been killed still cleans up, so only a long wait can be interrupted.
         let brief = Duration::from_secs(1);
         let begin = |wait| Edit::begin_within(wait, &engine.store, &engine.catalog, &self.txn);
@@ -118,7 +114,6 @@ impl<'a> Operation<'a> {
             }
             begun => begun?,
         };
-        (edit.has_older_writers, edit.has_older_readers) = (!is_upgraded, !is_current);
         views::expand_stored(self.session, &mut edit).map(|()| edit)
     }
 
@@ -146,26 +141,11 @@ impl<'a> Operation<'a> {
         database: Option<String>,
         text: &[u8],
     ) -> Result<()> {
-        self.check_readable(&edit).await?;
         binlog::definition(self.session, self.cx, edit.transaction(), (database, text)).await?;
         edit.commit().await?;
         // The statement has succeeded, and the next one catches up if this fails.
         let _ = self.session.refresh().await;
         Ok(())
-    }
-
-    /// Fails if the edit stores the first spatial type while a node may not know those.
-    pub async fn check_readable(&mut self, edit: &Edit) -> Result<()> {
-        let has_spatial = |catalog: &Catalog| {
-            let mut tables = catalog.objects.values().filter_map(|it| it.as_table());
-            tables.any(|it| it.has_spatial_format())
-                || catalog.programs.iter().any(|it| it.has_spatial_format())
-        };
-        let engine = &self.session.engine;
-        if !has_spatial(edit.catalog()) || has_spatial(&engine.catalog.current()) {
-            return Ok(());
-        }
-        engine.require_release(SPATIAL_RELEASE, "Spatial types").await
     }
 
     pub async fn new_table_id(&self) -> Result<TableId> {

@@ -1,7 +1,6 @@
 //! Repairs the [outdated](sql_query::revision) indexes in place, while their tables are written.
 //!
-//! 1. It waits until every node has this evaluator, and then for the table's open transactions.
-//!    From here on, nobody writes a stale entry.
+//! 1. It waits for the table's open transactions. From here on, nobody writes a stale entry.
 //! 2. The entries are read in batches, and the stale ones are deleted.
 //! 3. The rows are read in batches, and the missing entries are added.
 //! 4. The index gets the current revision, unless two rows have the same unique value. Then it
@@ -28,7 +27,7 @@ use tokio::time::{Instant, sleep};
 
 const OWNER_LOCK: &[u8] = b"index repair";
 const BATCH_ROWS: usize = 256;
-/// How often the other nodes are asked whether they are upgraded.
+/// The pause before the repair is tried again.
 const POLL: Duration = Duration::from_secs(1);
 /// The rest after a failure doubles up to this, unless the attempt itself took long.
 const REST_MAX: Duration = Duration::from_secs(60);
@@ -57,13 +56,6 @@ struct Batch {
     /// The last key that it has read, unless the pass is over.
     last: Option<Bytes>,
     duplicate: Option<Error>,
-}
-
-/// Whether every node computes index entries as this one does. No index has the current revision
-/// before that is so, and there is no downgrade afterwards.
-pub async fn is_cluster_upgraded(engine: &Engine) -> bool {
-    let has_current = indexes(&engine.catalog.current()).any(|(_, it)| it.revision >= REVISION);
-    has_current || engine.processes.all_nodes_have(REVISION).await
 }
 
 /// Has the outdated indexes of a catalog repaired.
@@ -103,12 +95,6 @@ fn needed(catalog: &Catalog) -> Vec<Repair> {
 }
 
 async fn repair_all(engine: &Arc<Engine>) -> Result<()> {
-    if !is_cluster_upgraded(engine).await {
-        tracing::info!("indexes on expressions are repaired once all nodes are up and upgraded");
-    }
-    while !is_cluster_upgraded(engine).await {
-        sleep(POLL).await;
-    }
     let owner = engine.store.session();
     let _owner =
         owner.lock_name(OWNER_LOCK, Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;

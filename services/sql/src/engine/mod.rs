@@ -8,7 +8,7 @@ pub mod write_counts;
 use self::replication::Replication;
 use crate::catalog::{Cache, Catalog};
 use crate::digests::Digests;
-use crate::process::{PROGRAMS_RELEASE, Processes};
+use crate::process::Processes;
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
 use crate::statistics::Statistics;
@@ -20,7 +20,7 @@ use sql_query::schema::TableId;
 use sql_query::store_error;
 use sql_store::{Isolation, Store};
 use sql_topics::delivery::Delivery;
-use sql_topics::tables::{Tables, UpgradeCheck};
+use sql_topics::tables::Tables;
 use sql_types::Result;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -73,16 +73,11 @@ pub struct Engine {
 impl Engine {
     pub fn start(context: &Context, store: Store, on_new_catalog: CatalogHook) -> Arc<Engine> {
         let processes = Processes::start(context.peers());
-        let asking = Arc::clone(&processes);
-        let is_upgraded: UpgradeCheck = Box::new(move || {
-            let asking = Arc::clone(&asking);
-            Box::pin(async move { asking.all_nodes_have(PROGRAMS_RELEASE).await })
-        });
         let delivery = Delivery::start(&store, &context.peers(), context.metrics());
         let users = Users::new(context);
         spread::serve(&users);
         Arc::new(Engine {
-            topic_tables: Tables::new(delivery, is_upgraded),
+            topic_tables: Tables::new(delivery),
             context: context.clone(),
             users,
             replication: Replication::new(context, &store),
@@ -114,24 +109,6 @@ impl Engine {
             address.map_or(0, |address| address.port)
         };
         self.port.get_or_init(find).await;
-    }
-
-    /// Fails unless all nodes are of this release or a later one. `what` is the feature that needs
-    /// it, in the plural.
-    pub async fn require_release(&self, release: u32, what: &str) -> Result<()> {
-        let is_known = self.processes.all_nodes_have(release).await;
-        if is_known { Ok(()) } else { Err(crate::catalog::needs_upgrade(what)) }
-    }
-
-    /// Fails unless every node can read stored programs. That was checked for the first one, so
-    /// later ones can be created while a node is down.
-    pub async fn require_programs(&self) -> Result<()> {
-        let has_programs = self.catalog.current().programs.iter().next().is_some();
-        if has_programs {
-            Ok(())
-        } else {
-            self.require_release(PROGRAMS_RELEASE, "Stored programs").await
-        }
     }
 
     /// The catalog with every edit that has committed.

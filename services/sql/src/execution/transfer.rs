@@ -87,7 +87,6 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             verdicts("Replica", compare_with_replica(replica, &server, worker).await?)
         }
         Transfer::Switchover { accepts_uncertain } => {
-            promotion::check_forwarders(&engine).await?;
             let exclusion = replica.exclude_others().await?;
             let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
             let uncertain = copier.hand_over(worker).await?;

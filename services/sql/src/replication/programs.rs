@@ -42,10 +42,6 @@ pub async fn apply(
     {
         change.header.definer = Some(User { name: Some(name.clone()), host: Some(host.clone()) });
     }
-    if header.verb == "CREATE" {
-        // A node that is down or old stops the replica, because the program can exist here later.
-        session.engine.require_programs().await?;
-    }
     let client = Collation::from_id(query.client_collation).unwrap_or_default();
     let own = session.variables.adopt(Dialect { client, ..session.variables.dialect() });
     let result = ddl::execute(session, cx, &definition, text).await;

@@ -6,13 +6,12 @@ use crate::catalog::programs::Detail;
 use crate::creators::{self, Creators};
 use crate::engine::Engine;
 use crate::information_schema::privileges::{self, LISTED, is_global};
-use crate::process::{NARROW_PRIVILEGES_RELEASE, PROGRAMS_RELEASE};
 use crate::schema::system_tables::has_topic_tables;
 use crate::session::Session;
 use crate::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
 use crate::syntax::program::{Action, Kind, ProgramChange};
 use crate::text::quote_name;
-use crate::users::{Account, Directory, Users, restricts, spread};
+use crate::users::{Account, Directory, Users, spread};
 use kit::{UserChange, UserError};
 use sql_query::schema::TableName;
 use sql_types::{Context, Error, Level, Result};
@@ -179,21 +178,6 @@ impl<'a> Accounts<'a> {
 
     /// Changes or creates the user with this name.
     pub async fn change(&self, user: &str, change: UserChange) -> Result<()> {
-        let is_new = |rule: &String| restricts(rule);
-        // No such rule is stored before all nodes know it, and there is no downgrade afterwards.
-        if change.grant.iter().any(is_new)
-            && !self.read().all().any(|it| it.user.grants.iter().any(is_new))
-        {
-            let what = "Roles, hosts, REQUIRE SSL and ACCOUNT LOCK";
-            self.engine.require_release(PROGRAMS_RELEASE, what).await?;
-        }
-        if change.grant.iter().any(|rule| is_narrow(rule))
-            && !self.read().all().any(|it| it.user.grants.iter().any(|rule| is_narrow(rule)))
-        {
-            let what = "CREATE VIEW, RELOAD, REPLICATION CLIENT, the dynamic privileges and a \
-                        REVOKE of a part of ALL";
-            self.engine.require_release(NARROW_PRIVILEGES_RELEASE, what).await?;
-        }
         let changed = self.users.context.users().change(self.manager(user)?, user, change).await;
         self.users.forget();
         self.access.audit("account", user, changed.is_ok());
@@ -404,14 +388,6 @@ fn fits(privilege: &str, resource: &str) -> bool {
         _ if resource.ends_with(".*") => !is_global(privilege),
         _ => LISTED.contains(&(privilege, privileges::Level::Table)),
     }
-}
-
-/// Whether a rule has an action that came with the spatial types. An earlier release would not
-/// allow it, and would show it as ALL PRIVILEGES.
-fn is_narrow(rule: &str) -> bool {
-    use access::{ANY_DEFINER, CONNECTIONS, CREATE_VIEW, MONITOR, RECOVER, RELOAD, VARIABLES};
-    let narrow = [CREATE_VIEW, MONITOR, RELOAD, CONNECTIONS, VARIABLES, ANY_DEFINER, RECOVER];
-    rule_parts(rule).is_some_and(|(action, _)| narrow.iter().any(|it| it.name == action))
 }
 
 fn resource(session: &Session, target: &Target) -> Result<String> {

@@ -2,15 +2,13 @@
 
 use super::replica_status;
 use super::replication::set_read_only;
-use crate::engine::Engine;
 use crate::listing::{Listing, row};
-use crate::process::PARTING_RELEASE;
 use crate::session::Session;
 use crate::session::source_link::SWITCH;
 use replication::GtidSet;
 use replication::replica::{Exclusion, Farewell, FormerSource, FormerState, Replica, Status};
 use sql_store::Isolation;
-use sql_types::{Error, Result};
+use sql_types::Result;
 use std::sync::Arc;
 
 /// How the cluster parts from its source.
@@ -20,18 +18,6 @@ pub enum Manner {
     Unfenced,
     /// The source is read-only, and its last transaction is here.
     Switchover,
-}
-
-/// Fails if a node would go on forwarding and acknowledging writes during a promotion.
-pub async fn check_forwarders(engine: &Arc<Engine>) -> Result<()> {
-    let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);
-    if forwards && engine.processes.any_node_lacks(PARTING_RELEASE).await {
-        return Err(Error::unsupported(
-            "a promotion while nodes of an earlier version forward writes; finish the upgrade, or \
-             run SET GLOBAL replica_forward_writes = OFF and let their transactions end",
-        ));
-    }
-    Ok(())
 }
 
 /// `uncertain` names what a switchover could not confirm.

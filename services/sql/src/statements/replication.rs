@@ -93,7 +93,6 @@ async fn execute(
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {
-            promotion::check_forwarders(&engine).await?;
             let manner = if *fences { Manner::Fenced } else { Manner::Unfenced };
             let exclusion = replica.exclude_others().await?;
             return promotion::promote(session, &exclusion, manner, &[]).await.map(Some);

@@ -4,7 +4,6 @@ use crate::builtins::gtids;
 use crate::builtins::variables::{global_value, session_value};
 use crate::catalog::stored::{Key, Record};
 use crate::catalog::{Edit, Object};
-use crate::process::PROGRAMS_RELEASE;
 use crate::schema::expression::check_division_digits;
 use crate::session::{Session, WRITERS_LOCK};
 use crate::syntax::set::{Assignment, Scope, Source};
@@ -239,12 +238,7 @@ pub async fn store_globals(
         let locked = txn.lock_name(WRITERS_LOCK, Mode::Exclusive, wait);
         session.process.interruptible(locked).await?.map_err(sql_query::store_error)?;
     }
-    let names_charset = values
-        .iter()
-        .any(|(name, _)| name.starts_with("character_set") || name.starts_with("collation"));
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
-    edit.has_older_readers =
-        names_charset && !engine.processes.all_nodes_have(PROGRAMS_RELEASE).await;
     for (name, value) in values {
         match value == definitions::find(name)?.default_value() {
             true => edit.remove(Key::Global(name.into()))?,

@@ -270,21 +270,11 @@ async fn a_killed_statement_returns_at_once_and_is_not_finished_by_another_node(
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_older_node_prevents_a_rebuild_and_cannot_read_the_definition_during_one() {
-    let cluster = Cluster::new(2);
+async fn a_definition_has_a_format_of_its_own_during_a_rebuild() {
+    let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
-    // This is how earlier releases answer a request that they do not know.
-    cluster.context(&crate::SERVICE, 2).peers().serve(|_, _| async { "null".into() });
     let mut writer = session(&engine).await;
     run(&mut writer, TABLES).await.unwrap();
-    assert_eq!(
-        run(&mut writer, "ALTER TABLE t MODIFY a BIGINT, LOCK=NONE").await.unwrap_err().code,
-        1846
-    );
-    run(&mut writer, "ALTER TABLE t MODIFY a BIGINT").await.unwrap();
-    assert_eq!(stored(&engine).await.last_rebuild, None);
-
-    cluster.stop(2);
     let format = async || {
         let txn = engine.store.begin(Isolation::ReadCommitted);
         txn.get(&Key::Object(name()).bytes(), View::Newest).await.unwrap().unwrap()[0]

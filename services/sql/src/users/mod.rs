@@ -263,12 +263,6 @@ pub fn rule(prefix: &str, value: &str) -> String {
     format!("{prefix}{}", escape(value))
 }
 
-/// Whether an earlier release would ignore this rule, and so let a client in that must stay out.
-pub fn restricts(rule: &str) -> bool {
-    [LOCKED, REQUIRES_TLS].contains(&rule)
-        || rule.strip_prefix(HOST).is_some_and(|host| unescape(host) != ANY_HOST)
-}
-
 /// What the node's checks of passwords need to know, when a session asks for one.
 pub fn own_connection(address: SocketAddr) -> Connection {
     Connection { address, certified_user: None, exposed: false, tls: false, client: <_>::default() }

@@ -5,16 +5,16 @@ use super::shards::set_replicas;
 use crate::resp::reply::errors::{CommandError, SYNTAX};
 use crate::resp::reply::format::{Format, Plan};
 use api::{Call, channel};
-use base::{Bytes, Incarnation, NodeId};
+use base::{Bytes, ClusterVersion, Incarnation, NodeId};
 use state::meta::{Command, Replicated};
 use state::redis::Shape;
 use state::redis::args::{is, natural};
 
 /// UNDERPIN.NODE JOIN incarnation address | DRAIN node | UNDRAIN node | REMOVE node | ZONE node name
-/// | COPIES n|DEFAULT | RISKS node
+/// | COPIES n|DEFAULT | RISKS node | FINALIZE
 ///
 /// JOIN answers the new node's number. COPIES sets the cluster's default number of replicas.
-/// RISKS lists what stopping the node would cost.
+/// RISKS lists what stopping the node would cost. FINALIZE ends an upgrade.
 pub fn node(args: &[Bytes]) -> Plan {
     let (command, format) = match &args[1..] {
         [word, incarnation, address] if is(word, "join") => {
@@ -24,6 +24,9 @@ pub fn node(args: &[Bytes]) -> Plan {
         [word, node, zone] if is(word, "zone") => {
             let zone = String::from_utf8_lossy(zone).into_owned();
             (Command::Zone { node: NodeId(natural(node)?), zone }, Format::Done)
+        }
+        [word] if is(word, "finalize") => {
+            (Command::Finalize { level: ClusterVersion::LATEST.level() }, Format::Done)
         }
         [word, count] if is(word, "copies") => return set_replicas(Replicated::Cluster, count),
         [word, node] if is(word, "risks") => {

@@ -24,15 +24,14 @@ use state::redis::args::{is, natural};
 use state::redis::session as owner;
 
 /// UNDERPIN.SESSION OPEN ttl-ms | CLOSE session
-pub fn session(state: &State, opens_shared: &mut bool, guard: &Guard, args: &[Bytes]) -> Plan {
+pub fn session(state: &State, guard: &Guard, args: &[Bytes]) -> Plan {
     let number = natural(&args[2])?;
-    let shared = std::mem::take(opens_shared) || !guard.is_ruled();
-    if is(&args[1], "open") && shared {
+    if is(&args[1], "open") && !guard.is_ruled() {
         return Ok((Call::SessionOpen { ttl_ms: number }, Format::Plain));
     }
     if is(&args[1], "open") {
         let open = Op::Command(owner::open_command(number, &state.user));
-        return Ok((Call::Kv(Batch::one(Bucket(0), open)), Format::Session { ttl_ms: number }));
+        return Ok((Call::Kv(Batch::one(Bucket(0), open)), Format::Session));
     }
     if is(&args[1], "close") {
         return Ok((Call::SessionClose { session: own(&state.user, number)? }, Format::Done));

@@ -10,7 +10,6 @@ pub mod origin;
 pub mod partial_scan;
 pub mod pipeline;
 pub mod runs;
-mod session;
 pub mod settings;
 pub mod subscriber;
 pub mod trace;
@@ -71,8 +70,6 @@ pub struct Conn {
     pub watch: Watch,
     pub subscriber: Subscriber,
     pub ongoing: Ongoing,
-    /// The leader could not open a session for a user, so the request is repeated without one.
-    pub opens_shared_session: bool,
     pub tracking: Option<Tracking>,
     /// What of its requests is to be traced.
     pub traced: Option<TraceRequest>,
@@ -118,7 +115,6 @@ impl Conn {
             watch: Watch::default(),
             subscriber: Subscriber::default(),
             ongoing: Ongoing::default(),
-            opens_shared_session: false,
             tracking: None,
             traced: None,
             parser: Parser::default(),
@@ -213,10 +209,6 @@ impl Conn {
                         {
                             partial_scan.add(*next, found);
                         }
-                    }
-                    Format::Session { ttl_ms } if session::is_unknown_to_leader(&answer.result) => {
-                        self.pipeline.stalled = Some((session::open_request(*ttl_ms), slot.cost));
-                        (self.opens_shared_session, slot.silent) = (true, true);
                     }
                     Format::Exec(_) => {
                         if let Some((_, before)) =

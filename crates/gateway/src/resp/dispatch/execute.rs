@@ -84,7 +84,7 @@ pub fn execute(
             Ok((call, format)) => {
                 let changes = match &format {
                     Format::Channel(shown) => shown.changes_mode(),
-                    format => matches!(format, Format::Session { .. }),
+                    format => matches!(format, Format::Session),
                 };
                 let seq = send(conn, server, now, spec, call, format, cost, out);
                 if changes {

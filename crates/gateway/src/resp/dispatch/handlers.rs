@@ -146,9 +146,7 @@ pub fn call(
         C::LockScan => scan::locks(context, args),
         C::Randomkey => scan::randomkey(&mut server.random, context),
         C::Scan => scan::scan(context, args),
-        C::Session => {
-            session::session(&conn.state, &mut conn.opens_shared_session, &server.guard, args)
-        }
+        C::Session => session::session(&conn.state, &server.guard, args),
         C::Range => shards::range(context, args),
         C::Shard => shards::shard(context, args),
         C::SnapshotAllBuckets => snapshot::all_buckets(args),

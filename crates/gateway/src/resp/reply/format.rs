@@ -22,8 +22,8 @@ pub type Plan = Result<(Call, Format), CommandError>;
 pub enum Format {
     /// The list of buckets: only the system buckets, or only the others.
     Buckets { system: bool },
-    /// The id of a session that a user opened with this TTL.
-    Session { ttl_ms: u64 },
+    /// The id of a session that a user opened.
+    Session,
     /// One operation's answer.
     Kv(Shape),
     /// The same, if a lock is held.
@@ -81,7 +81,7 @@ pub fn may_be_dropped(spec: &Spec, format: &Format) -> bool {
         Format::Snapshot | Format::Changes | Format::Status(_) => true,
         Format::Exec(_)
         | Format::Watch { .. }
-        | Format::Session { .. }
+        | Format::Session
         | Format::Plain
         | Format::Done
         | Format::Select { .. }
@@ -108,7 +108,7 @@ pub fn write(
         {
             answer::write(&shape.say(answers.swap_remove(0), spec.name), out);
         }
-        (Format::Session { .. } | Format::Changes, Reply::Kv(Outcome::Answers(answers)))
+        (Format::Session | Format::Changes, Reply::Kv(Outcome::Answers(answers)))
             if !answers.is_empty() =>
         {
             answer::write(&answers[0], out);

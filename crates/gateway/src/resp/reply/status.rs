@@ -139,6 +139,8 @@ fn number(number: u64) -> Tree {
 }
 
 fn tree(status: &Status) -> Tree {
+    let upgrade =
+        |(what, help): (String, &str)| Map(vec![("what", Text(what)), ("do", Text(help.into()))]);
     Map(vec![
         ("cluster", Text(status.cluster.to_string())),
         ("node", number(status.node.0)),
@@ -151,6 +153,8 @@ fn tree(status: &Status) -> Tree {
         ("memory_bytes", number(status.memory_bytes)),
         ("nodes", List(status.nodes.iter().map(tree_of_node).collect())),
         ("shards", List(status.shards.iter().map(tree_of_shard).collect())),
+        ("cluster_version", status.cluster_version.map_or(Nothing, |it| Text(it.to_string()))),
+        ("upgrade", status.upgrade().map_or(Nothing, upgrade)),
     ])
 }
 

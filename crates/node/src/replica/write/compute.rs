@@ -95,10 +95,7 @@ pub(super) fn compute(cx: &mut Context, on: &mut Drafting, mut next: Proposal) {
     }
     let command = Command::Rows(ran.logged);
     let bytes = command.bytes_about();
-    let allowed = match cx.core.parts_entries && !is_step {
-        true => CHANGED_BYTES_MAX,
-        false => CHANGED_WHOLE_MAX,
-    };
+    let allowed = if is_step { CHANGED_WHOLE_MAX } else { CHANGED_BYTES_MAX };
     if bytes > allowed {
         let (what, seen, allowed) = ("request", bytes as u64, allowed as u64);
         let refusal = Refusal::TooLarge { what, seen, allowed };

@@ -65,7 +65,7 @@ impl Executor {
         &'a self,
         queue: &'a Queue,
         events: Events,
-        (apply_level, subscribers): (u32, &'a Subscribers),
+        subscribers: &'a Subscribers,
     ) -> LeaderState<'a> {
         LeaderState {
             speculation: &self.speculation,
@@ -77,7 +77,6 @@ impl Executor {
             first_run: None,
             has_waited: false,
             events,
-            apply_level,
             subscribers,
         }
     }
@@ -95,11 +94,7 @@ impl Drafting<'_> {
         has_waited: bool,
     ) -> Result<Executed, Vec<Bytes>> {
         self.speculate(cx, entry)?;
-        let lead = self.executor.lead(
-            self.queue,
-            cx.core.events,
-            (cx.core.apply_level, &cx.core.subscribers),
-        );
+        let lead = self.executor.lead(self.queue, cx.core.events, &cx.core.subscribers);
         let bounds = cx.data.bounds();
         run(
             (cx.data, &mut cx.core.engine, &cx.core.collections),
@@ -126,11 +121,7 @@ impl Drafting<'_> {
                 commands.iter().enumerate().skip(if index == next { place } else { 0 })
             {
                 // Its notifications are published when it is applied.
-                let lead = self.executor.lead(
-                    self.queue,
-                    Events::default(),
-                    (cx.core.apply_level, &cx.core.subscribers),
-                );
+                let lead = self.executor.lead(self.queue, Events::default(), &cx.core.subscribers);
                 let ran = run(
                     (cx.data, &mut cx.core.engine, &cx.core.collections),
                     LeaderState { locks: None, ..lead },

@@ -163,7 +163,7 @@ impl Writer {
     }
 
     fn append(&mut self, cx: &mut Context, draft: Draft) {
-        if cx.core.parts_entries && draft.bytes() > cx.core.options.entry_whole_bytes_max {
+        if draft.bytes() > cx.core.options.entry_whole_bytes_max {
             self.upload = Some(Upload::new(cx, draft));
             return match self.log_part(cx) {
                 Ok(()) => self.log_parts(cx),

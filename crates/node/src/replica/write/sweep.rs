@@ -61,11 +61,7 @@ fn without_stale_checks(
     }
     let entry = (cx.member.raft.last_index().next(), cx.member.raft.next_stamp(cx.core.context()));
     let left = on.speculate(cx, entry).and_then(|()| {
-        let lead = Some(on.executor.lead(
-            on.queue,
-            cx.core.events,
-            (cx.core.apply_level, &cx.core.subscribers),
-        ));
+        let lead = Some(on.executor.lead(on.queue, cx.core.events, &cx.core.subscribers));
         let rows = cx.data.view((&mut cx.core.engine, &cx.core.collections), lead);
         let counts = |at: &RowKey| !row::is_orphan_check(at) || rows.get(at).is_some();
         let left = index.iter().map(place).filter(counts).map(|at| at.key).collect();

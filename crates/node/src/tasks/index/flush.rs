@@ -18,7 +18,7 @@ use base::{ConnId, Failure};
 use state::Command;
 use state::kv::scan::WalkReply;
 use state::kv::{Answer, Batch, Condition, Op, Outcome};
-use state::meta::{self, ClusterMap, Flush, INDEX_LEVEL, META_BUCKET, SpanRecord, meta_rows};
+use state::meta::{self, ClusterMap, Flush, META_BUCKET, SpanRecord, meta_rows};
 use std::fmt::Debug;
 
 /// How many rows one flush writes or deletes.
@@ -50,7 +50,7 @@ impl Flusher {
     /// Starts a flush if there is something to flush, or creates Meta if Root has become too large.
     pub fn tend(&mut self, cx: &mut Context, requests: &mut Vec<Request>) {
         let leads = cx.store.is_settled_leader(META);
-        if !leads || self.awaited.is_some() || cx.cluster.map.apply_level < INDEX_LEVEL {
+        if !leads || self.awaited.is_some() || !cx.cluster.map.is_formed() {
             return;
         }
         let root = cx.cluster.root();

@@ -10,7 +10,7 @@ use crate::core::peer::{Leadership, Message, ShardsMessage};
 use crate::core::shard_ids::{KV, TREE};
 use crate::tasks::Context;
 use base::{NodeId, ShardId};
-use state::meta::{Entry, INDEX_LEVEL};
+use state::meta::Entry;
 use std::collections::BTreeMap;
 
 /// How many shards one message asks about. An entry may have two keys of 16 KiB.
@@ -45,7 +45,7 @@ pub(crate) fn ask_for_leaders(cx: &mut Context, shards: &[ShardId]) {
 /// A link to a node has come up, so this node's questions and answers may have been lost. The link in
 /// the other direction comes up separately.
 pub(crate) fn link_up(cx: &mut Context, node: NodeId) {
-    if cx.cluster.map.apply_level >= INDEX_LEVEL {
+    if cx.cluster.map.is_formed() {
         cx.core.send(node, &Message::Shards(ShardsMessage::AskAgain));
         ask_what_it_leads(cx, node);
     }

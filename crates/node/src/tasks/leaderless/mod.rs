@@ -25,12 +25,11 @@ mod scan;
 use super::Context;
 use super::context::NodeRequest;
 use crate::core::Origin;
-use crate::core::levels::SLICES_LEVEL;
 use crate::core::shard_ids::local_shard;
 use crate::router::Place;
 use api::leaderless::Quorum;
 use api::{Call, Reply, Request};
-use base::{Bytes, Failure, Key, Membership, Mono, NodeId, Refusal, ReplicaId};
+use base::{Bytes, Failure, Key, Membership, Mono, NodeId, ReplicaId};
 use protocols::paxos::Ballot;
 use state::ShardKind;
 use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
@@ -230,14 +229,7 @@ pub(crate) fn read_view(
     node: NodeId,
     request: WalkRequest,
 ) {
-    let is_slice = matches!(
-        request.walk,
-        Walk::Snapshot { step: SnapshotStep::Value { slice: Some(_), .. }, .. }
-    );
-    if is_slice && cx.cluster.map.apply_level < SLICES_LEVEL {
-        let refusal = Refusal::Unsupported("slices, until all nodes are upgraded");
-        cx.core.reply(origin, Err(Failure::Refused(refusal)));
-    } else if cx.cluster.map.nodes.contains_key(&node) {
+    if cx.cluster.map.nodes.contains_key(&node) {
         cx.send_to_node(node, until, Call::Walk(request), NodePurpose::SnapshotRead(origin));
     } else {
         cx.core.reply(origin, Ok(Reply::Walk(WalkReply::Count(0))));

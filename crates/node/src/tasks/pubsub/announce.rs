@@ -2,7 +2,6 @@
 
 use crate::core::Core;
 use crate::core::effect::Link;
-use crate::core::levels::SUBSCRIBERS_LEVEL;
 use crate::core::peer::Message;
 use crate::core::subscribers::Count;
 use api::channel::Kind;
@@ -27,7 +26,7 @@ impl Announcer {
     pub fn announce(&mut self, core: &mut Core, changes: &[Count]) {
         core.subscribers.update(core.me, changes);
         self.is_active |= !changes.is_empty();
-        if !self.is_active || core.apply_level < SUBSCRIBERS_LEVEL {
+        if !self.is_active {
             return;
         }
         for node in core.roster.linked().collect::<Vec<_>>() {

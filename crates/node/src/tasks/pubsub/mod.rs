@@ -20,7 +20,6 @@ pub use subscriptions::Channels;
 
 use super::{Context, disaster_recovery};
 use crate::core::effect::{Effect, Link};
-use crate::core::levels::{COMPUTED_LEVEL, MULTICAST_LEVEL, TRACES_LEVEL};
 use crate::core::peer::Message;
 use crate::core::{Core, Origin, TRY_AGAIN};
 use announce::Announcer;
@@ -172,14 +171,10 @@ impl PubSub {
 
     /// Asks every node that can be reached; whoever asked is answered once all of them did, or are late.
     pub fn ask_all(&mut self, cx: &mut Context, origin: Origin, ask: &Ask) {
-        let level = match ask {
-            Ask::Trace(_) => TRACES_LEVEL,
-            // Without most of its nodes a cluster comes to no higher level.
-            Ask::Leaderless | Ask::TakeOver(_) => 0,
-            _ => COMPUTED_LEVEL,
-        };
-        if !cx.view().is_alone() && cx.cluster.map.apply_level < level {
-            // Some node was not heard of yet, or is of a version that would not understand.
+        // A recovery must not wait for nodes that are lost.
+        let is_recovery = matches!(ask, Ask::Leaderless | Ask::TakeOver(_));
+        if !is_recovery && !cx.view().is_alone() && !cx.cluster.map.is_formed() {
+            // Some node was not heard of yet.
             let busy = NotDone::Busy { retry_after_ms: 100 };
             return cx.core.reply(origin, Err(Failure::NotDone(busy)));
         }
@@ -191,7 +186,6 @@ impl PubSub {
             return cx.core.reply(origin, Err(Failure::Refused(refusal)));
         }
         if let Ask::Publish(message) = ask
-            && cx.cluster.map.apply_level >= MULTICAST_LEVEL
             && body.len() + TREE_HEADER_BYTES <= BODY_MAX
             && Multicast::carries(cx.core, &message.channel)
         {
@@ -279,7 +273,7 @@ impl PubSub {
     /// A node that was away hears which events are told.
     pub fn tell_events(&mut self, cx: &mut Context, to: NodeId) {
         let at_ms = self.events_at_ms;
-        if at_ms > 0 && cx.cluster.map.apply_level >= COMPUTED_LEVEL {
+        if at_ms > 0 {
             let ask = Ask::Events(cx.core.events, at_ms);
             cx.core.send(to, &Message::Ask { number: NOBODYS, ask });
         }

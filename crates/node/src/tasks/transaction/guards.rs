@@ -13,7 +13,6 @@
 
 use crate::core::shard_ids::KV;
 use base::{Bytes, KeyRange, ShardId, Stamp};
-use state::keyspace::guarded::{EXACT_RANGES_LEVEL, Guarded, covering_prefix};
 use state::keyspace::sharded::is_sharded;
 use state::kv::{Batch, Bucket};
 use state::meta::ClusterMap;
@@ -26,26 +25,17 @@ pub(super) struct Guards(BTreeMap<Prefix, BTreeMap<ShardId, Stamp>>);
 
 impl Guards {
     /// Takes a batch's conditions on ranges out of it.
-    pub fn take(batch: &mut Batch, apply_level: u32) -> Guards {
+    pub fn take(batch: &mut Batch) -> Guards {
         let mut guards = Guards::default();
         batch.conditions.retain(|condition| {
             let Some(bucket) = condition.bucket.of_range() else { return true };
-            let (shard, mut start) = condition.of_shard().unwrap_or((KV, condition.key.clone()));
-            if let exact @ Guarded::Between(..) = Guarded::decode(&start)
-                && apply_level < EXACT_RANGES_LEVEL
-            {
-                start = covering_prefix(&exact.keys());
-            }
+            let (shard, start) = condition.of_shard().unwrap_or((KV, condition.key.clone()));
             let versions = guards.0.entry(Prefix { bucket, start }).or_default();
             let oldest = versions.entry(shard).or_insert(Stamp(condition.version));
             *oldest = Stamp(condition.version).min(*oldest);
             false
         });
         guards
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 
     /// The positions of its ranges in sharded buckets.

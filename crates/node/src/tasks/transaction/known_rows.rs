@@ -13,7 +13,6 @@ pub(super) struct Known<'a> {
     pub times: &'a BTreeMap<RowKey, Stamp>,
     pub missing: RefCell<BTreeSet<RowKey>>,
     pub events: Events,
-    pub apply_level: u32,
     pub subscribers: &'a Subscribers,
     pub now: Stamp,
     pub has_waited: bool,
@@ -57,9 +56,5 @@ impl Rows for Known<'_> {
 
     fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {
         self.subscribers.count(sharded, channel)
-    }
-
-    fn apply_level(&self) -> u32 {
-        self.apply_level
     }
 }

@@ -26,7 +26,6 @@ mod recovery;
 pub(crate) use recovery::Recovery;
 
 use super::{Context, Purpose, gone, late};
-use crate::core::levels::{HELD_LOCKS_LEVEL, RANGES_LEVEL};
 use crate::core::shard_ids::KV;
 use crate::core::{Followup, Origin};
 use crate::router::streams::OUTCOME_PATIENCE;
@@ -170,11 +169,7 @@ impl Transactions {
         let Call::Kv(mut batch) = request.call else {
             return cx.finish(origin, Err(Failure::Unknown));
         };
-        let guards = Guards::take(&mut batch, cx.cluster.map.apply_level);
-        if !guards.is_empty() && cx.cluster.map.apply_level < RANGES_LEVEL {
-            let why = "apply level: the cluster needs a newer version";
-            return cx.finish(origin, Err(Failure::Refused(Refusal::Invalid(why))));
-        }
+        let guards = Guards::take(&mut batch);
         let now = cx.core.now;
         let patience = batch.blocks().then_some(request.deadline);
         let transaction = Transaction {
@@ -310,8 +305,7 @@ impl Transactions {
             }
         }
         // The requests of one round may overtake each other, so only earlier rounds count.
-        let tells_held = cx.cluster.map.apply_level >= HELD_LOCKS_LEVEL;
-        let held_at = |shard| transaction.locked.get(shard).filter(|_| tells_held);
+        let held_at = |shard| transaction.locked.get(shard);
         let held = shares.keys().map(|(shard, _)| held_at(shard).map_or(0, |it| it.len() as u32));
         let held = Vec::from_iter(held);
         for (((shard, exclusive), rows), held) in shares.into_iter().zip(held) {
@@ -454,7 +448,6 @@ impl Transactions {
             times,
             missing: RefCell::default(),
             events,
-            apply_level: cx.core.apply_level,
             subscribers: &cx.core.subscribers,
             now,
             has_waited: *has_waited,
@@ -495,15 +488,6 @@ impl Transactions {
         let has = |at: &RowKey| transaction.exclusive.contains(at);
         let shared: BTreeSet<RowKey> = shared.filter(|at| !has(at)).cloned().collect();
         if !shared.is_empty() {
-            // An earlier version does not notice that a shared lock was lost meanwhile, and its value's
-            // journal may have been folded. Sharded buckets have no journals.
-            let may_be_stale =
-                |at: &RowKey| matches!(row::owner(at), Owner::Value(of, _) if !is_sharded(of));
-            if cx.cluster.map.apply_level < HELD_LOCKS_LEVEL
-                && let Some(transaction) = self.open.get_mut(&id)
-            {
-                transaction.rows.retain(|at, _| !may_be_stale(at));
-            }
             return self.lock(cx, id, shared, true);
         }
         match self.shares(cx, id, &changes) {

@@ -4,18 +4,26 @@ use super::error::LinkError;
 use super::transport::Transport;
 use crate::clock::entropy;
 use crate::driver::{Core, Exit, Shared};
+use base::ClusterVersion;
 use bytes::BytesMut;
 use std::time::Duration;
 use tokio::time::timeout;
 use wire::peer::handshake::Refused;
 use wire::peer::{Handshake, Hello, Kind, LinkKind, Peer, Step, frame, handshake};
 
-/// The peer protocol's versions that this binary speaks.
-const PROTOCOL: (u16, u16) = (1, TOPICS_PROTOCOL);
-/// The version from which on a node carries tunnels for others.
-pub(super) const TUNNELS_PROTOCOL: u16 = 2;
-/// From this version on, a node accepts a link for topics.
-pub(super) const TOPICS_PROTOCOL: u16 = 3;
+/// The version of the peer protocol that a release announces as its newest.
+fn protocol_of(release: ClusterVersion) -> u16 {
+    match release {
+        ClusterVersion::V0_2 => 3,
+        ClusterVersion::V0_3 => 4,
+    }
+}
+
+/// The release of a peer with which this version of the protocol was agreed.
+pub(super) fn release_of(protocol: u16) -> ClusterVersion {
+    let is_latest = protocol >= protocol_of(ClusterVersion::LATEST);
+    if is_latest { ClusterVersion::LATEST } else { ClusterVersion::PREVIOUS }
+}
 
 /// Nobody has longer than this to prove who they are, TLS included.
 pub(super) async fn in_time<T>(
@@ -29,8 +37,10 @@ pub(super) async fn in_time<T>(
 impl Shared {
     pub(super) fn hello(&self, link: LinkKind) -> Hello {
         let world = &self.world;
+        // Once the upgrade is finalized, the previous release is refused too.
+        let oldest = crate::version::published(&world.metrics);
         Hello {
-            protocol: PROTOCOL,
+            protocol: (protocol_of(oldest), protocol_of(ClusterVersion::LATEST)),
             cluster: world.cluster,
             node: world.node,
             incarnation: world.incarnation,

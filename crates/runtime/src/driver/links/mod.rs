@@ -329,6 +329,8 @@ impl Shared {
         );
         self.world.metrics.links_connected.one();
         if link.kind == LinkKind::Normal {
+            let release = authentication::release_of(link.protocol.get());
+            core.inputs.own.push(Input::PeerRelease(link.peer, release));
             core.inputs.own.push(Input::PeerUp(link.peer));
             self.wake.notify_one();
         }

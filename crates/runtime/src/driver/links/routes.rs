@@ -9,7 +9,6 @@
 //! That move loses no message and keeps their order: the old connection is drained first.
 
 use super::Link;
-use super::authentication::TUNNELS_PROTOCOL;
 use super::error::LinkError;
 use super::transport::{Reader, Transport};
 use crate::driver::Shared;
@@ -121,11 +120,7 @@ impl Shared {
 
     /// A relay through which a silent peer answers while it does not answer directly.
     async fn better_way(&self, link: &Link, tried: &mut usize) -> Option<NodeId> {
-        let can_relay = |it: &Rc<Link>| {
-            it.protocol.get() >= TUNNELS_PROTOCOL
-                && self.direct_link(it.peer).is_some()
-                && self.hears(it.peer)
-        };
+        let can_relay = |it: &Rc<Link>| self.direct_link(it.peer).is_some() && self.hears(it.peer);
         let relays: Vec<Rc<Link>> = self.normal_links().into_iter().filter(can_relay).collect();
         for _ in 0..relays.len().min(RELAYS_AT_ONCE) {
             *tried += 1;

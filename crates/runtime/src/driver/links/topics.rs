@@ -1,10 +1,9 @@
 //! The link for the log entries of topics, which small writes would otherwise wait behind.
 //!
 //! It is dialed when it is first needed, and ends with the peer's normal link. Whenever it is not up,
-//! its messages take the normal link: so they do to a peer of an earlier version, and through a tunnel.
+//! its messages take the normal link: so they do through a tunnel.
 
 use super::Link;
-use super::authentication::TOPICS_PROTOCOL;
 use crate::driver::{Core, Shared};
 use base::NodeId;
 use std::rc::Rc;
@@ -26,9 +25,7 @@ impl Shared {
         if let Some(link) = core.links.get(&(peer, LinkKind::Topics)) {
             return if link.is_up() { LinkKind::Topics } else { LinkKind::Normal };
         }
-        let allows = |normal: &&Rc<Link>| {
-            normal.is_up() && normal.via.get().is_none() && normal.protocol.get() >= TOPICS_PROTOCOL
-        };
+        let allows = |normal: &&Rc<Link>| normal.is_up() && normal.via.get().is_none();
         if let Some(normal) = core.links.get(&(peer, LinkKind::Normal)).filter(allows) {
             let link = self.dial(normal.sibling(LinkKind::Topics));
             core.links.insert((peer, LinkKind::Topics), link);

@@ -60,7 +60,6 @@ pub(in crate::redis) fn hexpire(on: &mut Call) -> CommandResult {
     let condition = ["nx", "xx", "gt", "lt"].into_iter().find(|word| is(&on.args[3], word));
     let rest = &on.args[3 + usize::from(condition.is_some())..];
     let fields = fields(rest, "ERR Parameter `numFields` should be greater than 0")?;
-    on.check_fields_may_expire()?;
     hash.prefetch(on, fields)?;
     let mut answers = Vec::with_capacity(fields.len());
     for field in fields {
@@ -184,9 +183,6 @@ impl<'a> Options<'a> {
         }
         if it.words.is_empty() {
             return Err(no_fields());
-        }
-        if let Some(NewExpiry::AtMs(_)) = it.expiry {
-            on.check_fields_may_expire()?;
         }
         Ok(it)
     }

@@ -20,9 +20,6 @@ use crate::redis::Call;
 use crate::redis::collection::Side::{First, Second};
 use base::Bytes;
 
-/// The apply level from which fields may expire. Earlier versions cannot read such a hash.
-const FIELD_EXPIRY_LEVEL: u32 = 10;
-
 /// Fields, and bytes of a field or value, up to which Redis keeps a hash compact.
 const COMPACT_COUNT_MAX: u64 = 128;
 const COMPACT_BYTES_MAX: usize = 64;
@@ -71,17 +68,6 @@ impl Call<'_, '_> {
             self.executor.put_other(index, Some(Bytes::new()));
         }
         Ok(hash)
-    }
-
-    /// Refuses to let a field expire while some node could not read that. A command asks this
-    /// before it changes anything.
-    pub(in crate::redis) fn check_fields_may_expire(&self) -> Result<(), CommandError> {
-        match self.executor.apply_level() >= FIELD_EXPIRY_LEVEL {
-            true => Ok(()),
-            false => {
-                Err("TRYAGAIN hash fields can expire once every node has been upgraded".into())
-            }
-        }
     }
 }
 

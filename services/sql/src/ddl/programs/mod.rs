@@ -30,10 +30,6 @@ pub async fn change(op: &mut Operation<'_>, change: &ProgramChange) -> Result<()
     if change.header.replaces && !is_replicated(op) {
         return Err(Error::syntax(format!("drop the {} instead of using OR REPLACE", kind.name())));
     }
-    // Once a program is stored, all nodes know programs, also those that are down.
-    if change.header.verb == "CREATE" && op.session.catalog.programs.iter().next().is_none() {
-        op.session.engine.require_programs().await?;
-    }
     match &change.action {
         Action::CreateRoutine(spec) => routines::create(op, change, name?, spec).await,
         Action::AlterRoutine(given) => routines::alter(op, kind, &name?, given).await,

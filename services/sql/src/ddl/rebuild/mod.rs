@@ -80,7 +80,6 @@ pub async fn start(
         edit.check_vacant(&rebuild.alteration.name)?;
     }
     edit.put_table(StoredTable { rebuild: Some(Box::new(rebuild.clone())), ..old.clone() })?;
-    op.check_readable(&edit).await?;
     op.session.locks.fence(edit.transaction());
     match edit.commit().await {
         Ok(()) => run(op, &old.table, &rebuild).await,

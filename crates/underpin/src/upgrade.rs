@@ -1,0 +1,48 @@
+//! `underpin upgrade`: ends an upgrade that `[upgrade] finalize = "manual"` has held back.
+
+use crate::cli::Done;
+use crate::connect::Connect;
+use crate::report::{Exit, Failed, put};
+use crate::status::{self, list, word};
+use base::ClusterVersion;
+use client::{Command, Error};
+use serde_json::Value;
+
+/// Finish an upgrade
+#[derive(Debug, clap::Subcommand)]
+pub enum Verb {
+    /// Let the cluster use the formats of the new release
+    ///
+    /// Afterwards no node can go back to the previous release. Every node must be up and run the
+    /// new one. Without the setting `[upgrade] finalize = "manual"`, the cluster does this by itself
+    /// when its last node is upgraded.
+    Finalize(Connect),
+}
+
+/// Carries it out.
+pub fn run(Verb::Finalize(connect): &Verb) -> Done {
+    let mut client = connect.client(0)?;
+    match client.call(&Command::repeatable(["UNDERPIN.NODE", "FINALIZE"])) {
+        Ok(_) => put(&format!("the cluster version is {}", ClusterVersion::LATEST)),
+        Err(error @ Error::Refused { .. }) => {
+            Err(obstacle(&status::ask(&mut client)?).unwrap_or_else(|| Failed::call(error)))
+        }
+        Err(error) => Err(Failed::call(error)),
+    }
+}
+
+/// Why the cluster cannot finalize now, if its status shows that.
+fn obstacle(status: &Value) -> Option<Failed> {
+    let refused = |why: &str| Failed::new(Exit::Conflict, format!("cannot finalize: {why}"));
+    if status.get("cluster_version").is_none() {
+        let why = format!("n{} runs {}", status["node"], word(&status["version"]));
+        return Some(refused(&why).help("upgrade all nodes first"));
+    }
+    if let Some(node) = list(&status["nodes"]).iter().find(|node| node["live"] == false) {
+        let help = "start it with the new release, or replace it if it is lost";
+        return Some(refused(&format!("n{} is down", node["node"])).help(help));
+    }
+    let upgrade = status["upgrade"].as_object()?;
+    let help = word(&upgrade["do"]);
+    (!help.contains("finalize")).then(|| refused(&word(&upgrade["what"])).help(help))
+}
