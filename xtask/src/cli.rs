@@ -31,8 +31,8 @@ cargo xtask COMMAND
   e2e [FILTER]     only the end-to-end tests, or those whose names contain FILTER
   chaos-kill       the end-to-end tests that kill servers, with the full count: leader killed 20
                    times, stopped 10 times, everything killed 10 times
-  upgrade [COMMIT] three servers of an earlier build, by default the first with its data format, are
-                   upgraded one by one while clients write
+  upgrade          three servers of the previous release are upgraded, rolled back and finalized
+                   while clients write
   redis-py         redis-py's own tests, from its source distribution, on a Redis and on a node: which pass
   jobs             Celery, RQ, BullMQ and Sidekiq do 3,000 jobs each, and locks of redis-py and
                    redlock-py guard as many, while nodes are killed, and on a Redis that is killed
@@ -115,7 +115,7 @@ pub fn run(words: &[String]) -> ExitCode {
         ["zoo", ref rest @ ..] => zoo::run(rest),
         ["e2e"] => end_to_end("", &[]),
         ["e2e", filter] => end_to_end(filter, &[]),
-        ["upgrade", ref commit @ ..] if commit.len() < 2 => upgrade::run(commit.first().copied()),
+        ["upgrade"] => upgrade::run(),
         ["redis-py"] => redis::own_tests(),
         ["jobs"] => redis::jobs(),
         ["chaos", ref rest @ ..] => chaos::run(rest),

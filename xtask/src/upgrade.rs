@@ -1,4 +1,4 @@
-//! Upgrades a running cluster from an earlier build.
+//! Upgrades a running cluster from the previous release, and rolls it back.
 //!
 //! That build comes from a worktree of its commit, `target/upgrade/COMMIT`, and stays there, so that only
 //! the first run takes minutes. What is done with it is the end-to-end test `upgrade`.
@@ -8,15 +8,15 @@ use crate::{cargo, root, target};
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-/// The last commit that stored data in format 1.
-const FIRST: &str = "6bc9c94";
+/// The commit of the previous release.
+const PREVIOUS: &str = "e4a23d8";
 
-/// Runs the check from this commit on.
-pub fn run(commit: Option<&str>) -> ExitCode {
+/// Runs the check.
+pub fn run() -> ExitCode {
     let mut steps = Steps::default();
     let mut old = None;
-    steps.run_own("the earlier build", || {
-        old = Some(earlier(commit.unwrap_or(FIRST))?);
+    steps.run_own("the previous release", || {
+        old = Some(earlier(PREVIOUS)?);
         Ok(())
     });
     if let Some(old) = old

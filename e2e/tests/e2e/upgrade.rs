@@ -1,126 +1,273 @@
-//! A cluster of an earlier build is upgraded as the guide says, one node after the other, while clients
-//! write: nobody is refused, nothing is lost, and afterwards it can do what only today's build can.
+//! A cluster of the previous release is upgraded as the guide says, rolled back, upgraded again and
+//! finalized, while clients of all services write. Nothing that was acknowledged is lost.
 //!
-//! `cargo xtask upgrade` builds the binary that it starts from.
+//! `cargo xtask upgrade` builds the binary that it starts from. Run it after adding a format.
 
 use client::tree::{Acl, Mode, TreeClient, TreeError};
 use std::collections::BTreeSet;
-use std::env;
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{env, thread};
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
-use underpin_e2e::outage::Outages;
-use underpin_e2e::resp::{self, Conn};
-use underpin_e2e::wait;
+use underpin_e2e::resp::Conn;
 use underpin_e2e::writers::{self, Writers};
+use underpin_e2e::{http, place, wait};
 
-const WRITERS: usize = 24;
 const KEYS: usize = 2_000;
-/// The longest time without acknowledged writes when a node is stopped in good order.
-const OUTAGE_MAX: Duration = Duration::from_secs(1);
+const MANUAL: &str = "upgrade.finalize=manual";
 
 #[test]
-#[ignore = "needs an earlier build: cargo xtask upgrade"]
-fn a_cluster_is_upgraded_node_by_node_under_load() {
-    let mut cluster = old_cluster();
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
+    let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from);
+    let old = old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds");
+    let mut cluster = Servers::start_with(3, &Setup { binary: Some(&old), ..Setup::default() });
     let mut stored = Stored::new(&cluster);
-    let load = Writers::start(&cluster.addresses(), WRITERS);
-    load.everyone(50);
-    let mut times = Vec::new();
-    for node in 0..3 {
-        times.push(Instant::now());
-        cluster.process(node).expect("it runs").signal("TERM");
-        let (status, said) = cluster.end_of(node);
-        assert!(status.success(), "node {} ended with {status}:\n{said}", node + 1);
-        load.everyone(20);
-        cluster.binaries.remove(&node);
-        times.push(Instant::now());
-        Cluster::start(&mut cluster, node);
-        cluster::ready(&cluster);
-        cluster::caught_up(&cluster);
-        load.everyone(20);
-        stored.look(&cluster);
-        println!("node {} is upgraded", node + 1);
+    let keys = Writers::start(&cluster.addresses(), 6);
+    let services = Services::start(&cluster, &old);
+    let finalize = |cluster: &Servers, node| {
+        run(place::underpin(), cluster.address(node), &["upgrade", "finalize"], "")
+    };
+    for is_upgrade in [true, false, true] {
+        for node in 0..3 {
+            stop(&mut cluster, node);
+            keys.everyone(20);
+            match is_upgrade {
+                true => drop(cluster.binaries.remove(&node)),
+                false => drop(cluster.binaries.insert(node, old.clone())),
+            }
+            // One node with the setting holds the cluster back.
+            match is_upgrade && node == 1 {
+                true => cluster.start_with_setting(node, MANUAL),
+                false => Cluster::start(&mut cluster, node),
+            }
+            cluster::ready(&cluster);
+            cluster::caught_up(&cluster);
+            services.await_writes();
+            stored.look(&cluster);
+            if node < 2 {
+                for asked in [0, 2] {
+                    let refused = finalize(&cluster, asked);
+                    assert_eq!(refused.status.code(), Some(5), "{refused:?}");
+                }
+            }
+        }
+        let status = cluster.tell(0, &["status"]);
+        assert_eq!(status.contains("underpin upgrade finalize"), is_upgrade, "{status}");
     }
-    let end = Instant::now();
-    let diaries = load.finish();
+    wait::until("the finalization", wait::READY, || {
+        finalize(&cluster, 2).status.success().then_some(())
+    });
+    services.await_writes();
+    let (diaries, acknowledged) = (keys.finish(), services.finish());
     println!("{}", writers::summary(&diaries));
+    cluster::agree(&cluster);
+
+    stop(&mut cluster, 1);
+    cluster.binaries.insert(1, old);
+    let (_, said) = cluster.start_in_vain(1);
+    assert!(said.contains("has directory format 2"), "{said}");
+    cluster.binaries.clear();
+    cluster.kill_all();
+    let cluster = cluster.started();
+    stored.look(&cluster);
     for address in cluster.addresses() {
         let wrong = writers::verify(address, &diaries);
         assert!(wrong.is_empty(), "asked at {address}:\n{}", wrong.join("\n"));
     }
-    let acknowledged = diaries.iter().flat_map(|diary| diary.times.iter().copied()).collect();
-    let outages = Outages::find(&times, acknowledged, end);
-    println!("{outages}");
-    assert!(outages.percentile(100.0) <= OUTAGE_MAX, "{outages}");
-    new_commands_work(&cluster);
-    cluster::agree(&cluster);
-    // What it has stored since opens as well.
-    cluster.kill_all();
-    let cluster = cluster.started();
-    stored.look(&cluster);
-    assert_eq!(resp::reply(cluster.address(0), &["LLEN", "list"]).number(), Some(4));
+    for (service, numbers) in SERVICES.iter().zip(acknowledged) {
+        println!("{}: {} writes", service.name, numbers.len());
+        let at = Endpoint::of(&cluster, 0, place::underpin());
+        for number in numbers {
+            let what = format!("write {number} of {}", service.name);
+            wait::until(&what, wait::READY, || (service.has)(&at, number).then_some(()));
+        }
+    }
 }
 
 #[test]
-#[ignore = "needs an earlier build: cargo xtask upgrade"]
-fn the_index_moves_to_meta_while_a_client_writes_through_the_upgrade() {
-    let mut cluster = old_cluster();
-    cluster::registered(&cluster);
-    let addresses = cluster.addresses();
-    let create = ["UNDERPIN.BUCKET", "CREATE", "orders", "SHARDS", "16"];
-    let created = wait::until("an answer", wait::READY, || {
-        resp::ask(addresses[0], &create).ok().filter(|it| !it.text().starts_with("TRYAGAIN"))
+fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
+    let mut cluster = Servers::formatted(3);
+    cluster.start_with_setting(1, MANUAL);
+    let mut cluster = cluster.started();
+    let version = |cluster: &Servers, node, wanted: &str| {
+        let is_wanted = |status: &serde_json::Value| status["cluster_version"] == wanted;
+        wait::until(wanted, wait::READY, || cluster::status(cluster.address(node)).filter(is_wanted))
+    };
+    let format = |cluster: &Servers| {
+        let identity = std::fs::read_to_string(cluster.data(0).join("identity")).unwrap();
+        identity.lines().next().unwrap().to_owned()
+    };
+    version(&cluster, 0, "0.2");
+    assert!(cluster.tell(0, &["status"]).contains("run: underpin upgrade finalize"));
+    assert!(http::get(cluster.http(0), "/v1/status?brief").unwrap().contains("not finalized"));
+
+    stop(&mut cluster, 2);
+    wait::until("node 3 to count as down", wait::READY, || {
+        cluster::status(cluster.address(0)).filter(|it| it["nodes"][2]["live"] == false)
     });
-    if created.text().contains("unknown command") {
-        return println!("the earlier build has no sharded buckets, and so no index");
-    }
-    let ask = |node: usize, words: &[&str]| {
-        let mut conn = Conn::open(addresses[node % 3], wait::READY).ok()?;
-        conn.call(&["SELECT", "orders"]).ok().filter(|it| it.text() == "OK")?;
-        conn.call(words).ok()
-    };
-    let (mut written, mut node) = (0, 0);
-    let mut write = || {
-        let key = written.to_string();
-        wait::until("a write", wait::READY, || {
-            node += 1;
-            ask(node, &["SET", &key, &key]).filter(|it| it.text() == "OK")
-        });
-        written += 1;
-    };
+    let refused = run(place::underpin(), cluster.address(0), &["upgrade", "finalize"], "");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("n3 is down"), "{refused:?}");
+    assert_eq!(format(&cluster), "underpin directory 1");
+
+    let cluster = cluster.started();
+    wait::until("the finalization", wait::READY, || {
+        let done = run(place::underpin(), cluster.address(0), &["upgrade", "finalize"], "");
+        done.status.success().then_some(())
+    });
     for node in 0..3 {
-        (0..50).for_each(|_| write());
-        cluster.process(node).expect("it runs").signal("TERM");
-        cluster.end_of(node);
-        (0..50).for_each(|_| write());
-        cluster.binaries.remove(&node);
-        cluster.start_with_setting(node, "storage.root_shards=4");
-        cluster::ready(&cluster);
+        assert!(version(&cluster, node, "0.3")["upgrade"].is_null());
     }
-    wait::until("Meta", wait::READY, || {
-        write();
-        let way = ask(0, &["UNDERPIN.SHARD", "LOCATE", "0"])?;
-        way.items().get(1)?.field("level").filter(|it| it.text() == "meta").map(drop)
+    wait::until("the directory's new format", wait::READY, || {
+        (format(&cluster) == "underpin directory 2").then_some(())
     });
-    cluster.kill_all();
-    let _restarted = cluster.started();
-    for number in 0..written {
-        let key = number.to_string();
-        let is_answer = |it: &resp::Reply| !matches!(it, resp::Reply::Error(_));
-        let value =
-            wait::until("a read", wait::READY, || ask(number, &["GET", &key]).filter(is_answer));
-        assert_eq!(value.text(), key);
+}
+
+fn stop(cluster: &mut Servers, node: usize) {
+    cluster.process(node).expect("it runs").signal("TERM");
+    let (status, said) = cluster.end_of(node);
+    assert!(status.success(), "node {} ended with {status}:\n{said}", node + 1);
+}
+
+fn run(binary: &Path, node: SocketAddr, words: &[&str], input: &str) -> Output {
+    let mut command = Command::new(binary);
+    command.args(words).env("UNDERPIN_ENDPOINT", node.to_string());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    // A command that fails early does not read its input.
+    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+    child.wait_with_output().unwrap()
+}
+
+/// A node, and the binary whose commands talk to it.
+struct Endpoint {
+    binary: PathBuf,
+    resp: SocketAddr,
+    http: SocketAddr,
+}
+
+impl Endpoint {
+    fn of(cluster: &Servers, node: usize, binary: &Path) -> Endpoint {
+        Endpoint { binary: binary.into(), resp: cluster.address(node), http: cluster.http(node) }
+    }
+
+    /// What a command has printed, if it succeeded.
+    fn run(&self, words: &[&str], input: &str) -> Option<String> {
+        let output = run(&self.binary, self.resp, words, input);
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn prints(&self, words: &[&str], line: &str) -> bool {
+        self.run(words, "").is_some_and(|printed| printed.lines().any(|it| it.trim() == line))
     }
 }
 
-fn old_cluster() -> Servers {
-    let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from);
-    let old = old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds");
-    Servers::start_with(3, &Setup { binary: Some(&old), ..Setup::default() })
+/// How a numbered write goes to a service, and how it is found again.
+struct Service {
+    name: &'static str,
+    setup: &'static [&'static str],
+    write: fn(&Endpoint, u64) -> bool,
+    has: fn(&Endpoint, u64) -> bool,
 }
 
-/// What the earlier build can store, beside what the writers do.
+const SERVICES: [Service; 5] = [
+    Service {
+        name: "SQL",
+        setup: &["sql", "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n INT, KEY (n))"],
+        write: |at, n| at.run(&["sql", &format!("INSERT INTO shop.t VALUES ({n}, {n})")], "").is_some(),
+        has: |at, n| at.prints(&["sql", &format!("SELECT id FROM shop.t WHERE n = {n}")], &n.to_string()),
+    },
+    Service {
+        name: "topics",
+        setup: &["topic", "create", "orders", "--partitions", "3"],
+        write: |at, n| at.run(&["topic", "produce", "orders", &n.to_string()], "").is_some(),
+        has: |at, n| at.prints(&["topic", "consume", "orders"], &n.to_string()),
+    },
+    Service {
+        name: "files",
+        setup: &["fs", "mb", "s3://photos"],
+        write: |at, n| at.run(&["fs", "cp", "-", &format!("s3://photos/{n}")], &photo(n)).is_some(),
+        has: |at, n| at.run(&["fs", "cat", &format!("s3://photos/{n}")], "") == Some(photo(n)),
+    },
+    Service {
+        name: "schemas",
+        setup: &["status"],
+        write: |at, n| {
+            let words = ["schema", "register", &format!("s{n}"), "-", "--type", "avro"];
+            at.run(&words, "\"string\"").is_some()
+        },
+        has: |at, n| at.run(&["schema", "show", &format!("s{n}")], "").is_some(),
+    },
+    Service {
+        name: "the coordinator",
+        setup: &["status"],
+        write: |at, n| {
+            let body = format!(r#"{{"gid": "g{n}", "trans_type": "tcc", "timeout_to_fail": 3600}}"#);
+            let answer = http::send(at.http, "POST", "/api/dtmsvr/prepare", &body);
+            answer.is_ok_and(|it| it.contains("SUCCESS"))
+        },
+        has: |at, n| {
+            let answer = http::get(at.http, &format!("/api/dtmsvr/query?gid=g{n}"));
+            answer.is_ok_and(|it| it.contains("prepared"))
+        },
+    },
+];
+
+/// It is too large for a row, so it lies in the chunk store.
+fn photo(number: u64) -> String {
+    format!("{number:08}\n").repeat(4_000)
+}
+
+/// A writer for each service, which takes the nodes in turn.
+struct Services {
+    is_over: Arc<AtomicBool>,
+    acknowledged: Vec<Arc<Mutex<Vec<u64>>>>,
+    threads: Vec<thread::JoinHandle<()>>,
+}
+
+impl Services {
+    fn start(cluster: &Servers, binary: &Path) -> Services {
+        let (is_over, acknowledged, threads) = Default::default();
+        let mut services = Services { is_over, acknowledged, threads };
+        for service in &SERVICES {
+            let nodes = [0, 1, 2].map(|node| Endpoint::of(cluster, node, binary));
+            wait::until(service.name, wait::READY, || nodes[0].run(service.setup, ""));
+            let (is_over, done) = (Arc::clone(&services.is_over), Arc::<Mutex<Vec<_>>>::default());
+            services.acknowledged.push(Arc::clone(&done));
+            services.threads.push(thread::spawn(move || {
+                for number in (0..).take_while(|_| !is_over.load(Relaxed)) {
+                    if (service.write)(&nodes[number as usize % 3], number) {
+                        done.lock().unwrap().push(number);
+                    }
+                    thread::sleep(Duration::from_millis(300));
+                }
+            }));
+        }
+        services
+    }
+
+    /// Waits until every service has acknowledged some more writes.
+    fn await_writes(&self) {
+        let count = |done: &Arc<Mutex<Vec<u64>>>| done.lock().unwrap().len();
+        let before = Vec::from_iter(self.acknowledged.iter().map(count));
+        for ((service, done), before) in SERVICES.iter().zip(&self.acknowledged).zip(before) {
+            wait::until(service.name, wait::READY, || (count(done) >= before + 4).then_some(()));
+        }
+    }
+
+    fn finish(self) -> Vec<Vec<u64>> {
+        self.is_over.store(true, Relaxed);
+        self.threads.into_iter().for_each(|thread| thread.join().unwrap());
+        self.acknowledged.iter().map(|done| done.lock().unwrap().clone()).collect()
+    }
+}
+
+/// Keys, IDs and znodes, beside what the writers store.
 struct Stored {
     ids: BTreeSet<u64>,
     /// A session with an ephemeral node.
@@ -177,21 +324,4 @@ impl Stored {
             }
         });
     }
-}
-
-/// Lists, scripts and locks, which came after the first release.
-fn new_commands_work(cluster: &Servers) {
-    for (place, address) in cluster.addresses().into_iter().enumerate() {
-        let mut conn = Conn::open(address, wait::READY).unwrap();
-        assert_eq!(conn.accepted(&["RPUSH", "list", "x"]).number(), Some(place as i64 + 1));
-        let script = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
-        let sum = conn.accepted(&["EVAL", script, "1", "by-script", "5"]);
-        assert_eq!(sum.number(), Some(5 * (place as i64 + 1)));
-    }
-    let mut conn = Conn::open(cluster.address(0), wait::READY).unwrap();
-    conn.accepted(&["MULTI"]);
-    conn.accepted(&["RPUSH", "list", "y"]);
-    conn.accepted(&["HSET", "hash", "f", "v"]);
-    assert_eq!(conn.accepted(&["EXEC"]).items().len(), 2);
-    assert!(!conn.accepted(&["LOCK.ACQUIRE", "lock", "me", "10000"]).items().is_empty());
 }

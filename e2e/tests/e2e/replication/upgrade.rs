@@ -1,11 +1,10 @@
-//! A cluster of an earlier build is upgraded node by node while clients commit SQL transactions.
+//! A cluster of the previous release is upgraded node by node while clients commit SQL transactions.
 
 use super::servers::{Client, Underpin};
 use super::{BY_GTID, LEDGER};
 use mysql::prelude::Queryable;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::{env, thread};
@@ -42,13 +41,9 @@ fn book(address: SocketAddr, load: &Load) -> Vec<u64> {
 }
 
 #[test]
-#[ignore = "needs an earlier build: cargo xtask upgrade"]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
 fn tables_branches_and_the_binlog_outlive_an_upgrade_under_load() {
     let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from).expect("UNDERPIN_OLD_BIN");
-    let help = Command::new(&old).args(["dev", "--help"]).output().unwrap().stdout;
-    if !String::from_utf8_lossy(&help).contains("--mysql-port") {
-        return println!("the earlier build has no SQL");
-    }
     let mut underpin = Underpin::of(SqlServers::start_build(3, &old));
     let large = Vec::from_iter((0..80).map(|id| format!("({id}, 0, REPEAT('x', 10000))")));
     underpin.client(0).run(&format!(
