@@ -36,6 +36,13 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has found damaged files of topics"
           description: "The node fetches them again from other replicas. Its log names the files; check its disk."
+      - alert: UnderpinExpiryBehind
+        expr: underpin_expiry_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} deletes expired keys more than a minute late"
+          description: "Clients do not see these keys, but they take space, and their notifications are late. Check the node's processor and disk."
       - alert: UnderpinDiskLow
         expr: underpin_disk_free_bytes / underpin_disk_size_bytes < 0.1
         for: 5m

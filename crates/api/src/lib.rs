@@ -324,6 +324,10 @@ pub struct Status {
     pub disk_full: bool,
     /// Segment files of topics that were found to be damaged since the node started.
     pub damaged_segments: u64,
+    /// How long the oldest expired key has waited for its deletion, in the shards that it leads.
+    pub expiry_lag_ms: u64,
+    /// Tombstones that its range reads have passed since it started.
+    pub tombstones_passed: u64,
     /// Requests waiting.
     pub requests_waiting: u64,
     /// Bytes in memtables, row cache and journals of collections; clients are told what the whole

@@ -52,6 +52,10 @@ pub trait Host: Send + Sync + 'static {
     fn disconnect(&self, _connection: u64) -> Later<()> {
         Box::pin(std::future::ready(()))
     }
+    /// See [`Context::purge`].
+    fn purge(&self) -> Later<()> {
+        Box::pin(std::future::ready(()))
+    }
     /// Finds out which user a client is.
     fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>>;
     /// Whether the user's rules match `SERVICE:ACTION:RESOURCE`.
@@ -277,6 +281,11 @@ impl Context {
     /// Closes the connection of such a client.
     pub async fn disconnect(&self, connection: u64) {
         self.host.disconnect(connection).await;
+    }
+
+    /// Has this node free the space of all deleted rows, in the background.
+    pub async fn purge(&self) {
+        self.host.purge().await;
     }
 
     /// The declarations of all services.

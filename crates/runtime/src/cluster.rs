@@ -61,6 +61,8 @@ pub(crate) enum Command {
     Unanswered(oneshot::Sender<Vec<Unanswered>>),
     /// Closes a client's connection.
     Disconnect(ConnId),
+    /// The space of deleted rows is wanted back.
+    Purge,
     /// The users have changed.
     ReviewRights,
     /// Services want a connection to a peer.
@@ -203,6 +205,11 @@ impl Cluster {
     pub async fn disconnect(&self, conn: ConnId) {
         // A node that has stopped has no connections.
         let _ = self.commands.send(Command::Disconnect(conn)).await;
+    }
+
+    /// Has the node free the space of all deleted rows, in the background.
+    pub async fn purge(&self) {
+        let _ = self.commands.send(Command::Purge).await;
     }
 
     /// Whether the node has heard from no majority of the voters for about a second.

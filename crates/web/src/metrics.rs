@@ -352,6 +352,15 @@ impl Page {
             "Segment files of topics that were found damaged. Each is fetched again from a replica.",
         );
         Page::sample(self.family(name, "counter", help), name, &labels, status.damaged_segments);
+        let (name, help) = (
+            "underpin_expiry_lag_seconds",
+            "How long the oldest expired key has waited for its deletion, in the shards that the node leads.",
+        );
+        let lag = seconds(status.expiry_lag_ms.saturating_mul(1_000_000));
+        Page::sample(self.family(name, "gauge", help), name, &labels, lag);
+        let (name, help) =
+            ("underpin_tombstones_passed_total", "Deleted rows that range reads had to pass.");
+        Page::sample(self.family(name, "counter", help), name, &labels, status.tombstones_passed);
         self.gauge(
             "underpin_requests_waiting",
             "Requests waiting in the node.",

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout)]
 
 mod address;
+mod ageing;
 mod agree;
 mod archives;
 mod audit;

@@ -97,7 +97,9 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     let mut cluster = cluster.started();
     let version = |cluster: &Servers, node, wanted: &str| {
         let is_wanted = |status: &serde_json::Value| status["cluster_version"] == wanted;
-        wait::until(wanted, wait::READY, || cluster::status(cluster.address(node)).filter(is_wanted))
+        wait::until(wanted, wait::READY, || {
+            cluster::status(cluster.address(node)).filter(is_wanted)
+        })
     };
     let format = |cluster: &Servers| {
         let identity = std::fs::read_to_string(cluster.data(0).join("identity")).unwrap();
@@ -178,9 +180,16 @@ struct Service {
 const SERVICES: [Service; 5] = [
     Service {
         name: "SQL",
-        setup: &["sql", "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n INT, KEY (n))"],
-        write: |at, n| at.run(&["sql", &format!("INSERT INTO shop.t VALUES ({n}, {n})")], "").is_some(),
-        has: |at, n| at.prints(&["sql", &format!("SELECT id FROM shop.t WHERE n = {n}")], &n.to_string()),
+        setup: &[
+            "sql",
+            "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n INT, KEY (n))",
+        ],
+        write: |at, n| {
+            at.run(&["sql", &format!("INSERT INTO shop.t VALUES ({n}, {n})")], "").is_some()
+        },
+        has: |at, n| {
+            at.prints(&["sql", &format!("SELECT id FROM shop.t WHERE n = {n}")], &n.to_string())
+        },
     },
     Service {
         name: "topics",
@@ -207,7 +216,8 @@ const SERVICES: [Service; 5] = [
         name: "the coordinator",
         setup: &["status"],
         write: |at, n| {
-            let body = format!(r#"{{"gid": "g{n}", "trans_type": "tcc", "timeout_to_fail": 3600}}"#);
+            let body =
+                format!(r#"{{"gid": "g{n}", "trans_type": "tcc", "timeout_to_fail": 3600}}"#);
             let answer = http::send(at.http, "POST", "/api/dtmsvr/prepare", &body);
             answer.is_ok_and(|it| it.contains("SUCCESS"))
         },

@@ -18,6 +18,7 @@
 //! | `statistics` | counts a node's statements, and lists the slow ones |
 //! | `redaction` | keeps passwords out of the process list and the slow statements |
 //! | `process` | lists and kills sessions |
+//! | `purge` | asks all nodes to free the space of deleted rows |
 //! | `digests` | sums up the cluster's statements by their shape |
 //! | `syntax` | parses the statements that are not queries |
 //! | `catalog` | stores definitions, and caches them on each node |
@@ -73,6 +74,7 @@ mod load;
 mod maintenance;
 mod planned;
 mod process;
+mod purge;
 mod query;
 mod redaction;
 mod replication;

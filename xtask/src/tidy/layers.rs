@@ -89,6 +89,7 @@ const FOLDERS: [Layered; 4] = [
             "statistics",
             "redaction",
             "process",
+            "purge",
             "digests",
             "syntax",
             "catalog",

@@ -204,6 +204,11 @@ impl kit::Host for NodeHost {
         Box::pin(async move { node.disconnect(ConnId(connection)).await })
     }
 
+    fn purge(&self) -> Later<()> {
+        let node = self.node.clone();
+        Box::pin(async move { node.purge().await })
+    }
+
     fn metrics(&self) -> &Registry {
         &self.metrics
     }

@@ -6,7 +6,7 @@ use base::{Bytes, Incarnation, KeyRange, NodeId};
 use std::collections::BTreeMap;
 use storage::directory::Identity;
 pub use storage::disk::Room;
-use storage::tables::{RangeLimit, Tables, TablesError};
+use storage::tables::{RangeLimit, RangeSlice, Tables, TablesError};
 
 /// What a node starts from, read by its driver from the data directory: first the tables are
 /// opened, then the log.
@@ -68,6 +68,8 @@ pub enum Input {
     PeerUp(NodeId),
     /// The release that a peer runs, told before its link is up. Unless told, it is this one.
     PeerRelease(NodeId, base::ClusterVersion),
+    /// The memtable is to be flushed, however little it has.
+    Flush,
     /// The link to a peer is gone.
     PeerDown(NodeId),
     /// How many bytes wait in the queue of a link, if it can't be sent at once; told whenever that
@@ -199,8 +201,7 @@ impl Fetch {
             Fetch::Keys { generation, keys } => Fetched::Keys(tables.get(&keys, generation)?),
             Fetch::Range { generation, range, rows_max, bytes_max } => {
                 let limit = RangeLimit { rows: rows_max, bytes: bytes_max };
-                let slice = tables.range(&range, generation, limit)?;
-                Fetched::Range(slice.rows, slice.covered_until)
+                Fetched::Range(tables.range(&range, generation, limit)?)
             }
             Fetch::Walk(read) => {
                 let generation = read.rows.generation();
@@ -215,9 +216,8 @@ impl Fetch {
 pub enum Fetched {
     /// One per key, in order.
     Keys(Vec<Option<Bytes>>),
-    /// Rows in order, and where the slice ended: everything before that key is covered; `None`:
-    /// the whole range is.
-    Range(Vec<(Bytes, Bytes)>, Option<Bytes>),
+    /// Rows in order, and where they end.
+    Range(RangeSlice),
     /// The walk after its slice.
     Walk(Box<Walked>),
     /// A table is damaged; the message says which and what to do. The node stops.

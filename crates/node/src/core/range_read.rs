@@ -2,7 +2,7 @@
 
 use base::Bytes;
 use state::kv::{Progress, Walker};
-use storage::engine::Pinned;
+use storage::engine::{Passed, Pinned};
 use storage::tables::{DATA_ID_BYTES, Tables, TablesError};
 
 /// The rows of a slice, and the walk that takes them.
@@ -19,13 +19,13 @@ impl RangeRead {
     pub fn run(self, tables: Option<(&dyn Tables, u64)>) -> Result<Walked, TablesError> {
         let RangeRead { rows, mut walker } = self;
         let mut finished = None;
-        let boundary = rows.read(tables, |key, row| {
+        let (boundary, passed) = rows.read(tables, |key, row| {
             finished = walker.feed_range(&key[DATA_ID_BYTES..], row);
             finished.is_none()
         })?;
         let boundary = boundary.map(|key| Bytes::copy_from_slice(&key[DATA_ID_BYTES..]));
         let progress = finished.unwrap_or_else(|| walker.feed(std::iter::empty(), boundary));
-        Ok(Walked { walker, progress })
+        Ok(Walked { walker, progress, passed })
     }
 }
 
@@ -34,4 +34,6 @@ impl RangeRead {
 pub struct Walked {
     pub(crate) walker: Walker,
     pub(crate) progress: Progress,
+    /// The tombstones in the slice.
+    pub passed: Passed,
 }

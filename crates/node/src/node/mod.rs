@@ -118,6 +118,7 @@ impl Node {
             Input::Client(from) => self.client(from),
             Input::PeerUp(node) => self.link_up(node),
             Input::PeerRelease(node, release) => core.roster.note_release(node, release),
+            Input::Flush => self.store.force_flush(),
             Input::PeerDown(node) => self.link_down(node),
             Input::Backlog { peer, link, bytes } => core.outbox.told(peer, link, bytes),
             Input::Peer(from, body) => match Message::decode(body) {

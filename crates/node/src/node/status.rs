@@ -34,6 +34,11 @@ impl Node {
             default_replicas: self.cluster.map.default_replicas(),
             disk_full: self.core.disk_full(),
             damaged_segments: self.damaged_segments(),
+            expiry_lag_ms: {
+                let led = self.store.replicas.values().filter(|replica| replica.leads());
+                led.map(|replica| replica.data.sweeper.lag_ms).max().unwrap_or(0)
+            },
+            tombstones_passed: self.core.engine.stats().tombstones_passed,
             requests_waiting: self.router.clients.waiting() as u64,
             memory_bytes: (self.core.engine.memory_bytes() + self.core.collections.journal_bytes())
                 as u64,

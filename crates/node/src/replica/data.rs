@@ -3,6 +3,7 @@
 use super::fetches::Fetches;
 use super::history::{self, History};
 use super::rows::{LeaderState, Loaded, View};
+use super::sweeper::Sweeper;
 use crate::core::Core;
 use crate::core::descriptor::{Descriptor, write_engine_key};
 use base::log::LogStart;
@@ -35,6 +36,7 @@ pub(crate) struct Data {
     pub begins_empty: Option<bool>,
     pub(super) fetches: Fetches,
     pub(super) history: History,
+    pub sweeper: Sweeper,
 }
 
 impl Data {
@@ -49,6 +51,7 @@ impl Data {
             begins_empty: Some(false),
             fetches,
             history,
+            sweeper: Sweeper::default(),
         }
     }
 
@@ -139,11 +142,12 @@ impl Data {
         self.resolve(core, reads)
     }
 
-    /// Lets the history, the listings and the ledger of a `kv` shard follow applied changes.
+    /// Lets the history, the listings, the sweeper and the ledger of a `kv` shard follow applied changes.
     pub(super) fn note(&mut self, core: &Core, stamp: Stamp, changes: &Changes) {
         self.fetches.listings.note(changes);
         self.history.note(stamp, changes);
         self.trim_history(core);
+        self.sweeper.note(stamp, changes);
         self.machine.note(changes);
     }
 

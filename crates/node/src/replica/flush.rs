@@ -27,6 +27,11 @@ const LOGS_RETAIN_BYTES: usize = 64 << 20;
 /// Segment files that are no longer needed wait at most this long for a flush to begin.
 const REMOVAL_DELAY: Duration = Duration::from_secs(5);
 
+/// Deletions wait at most this long for a flush, without which no compaction can free their rows.
+const DELETION_DELAY: Duration = Duration::from_secs(30);
+/// That holds if they are at least so many, and a quarter of the memtable's rows.
+const DELETIONS_MIN: usize = 64;
+
 /// Without flushes, a log that is kept for a follower is looked at again after this time.
 const CATCH_UP_CHECK: Duration = Duration::from_secs(1);
 
@@ -54,6 +59,8 @@ pub(crate) struct Flush {
     pub dropped: BTreeSet<ShardId>,
     /// Data ids that nothing in the tables refers to, as of the last flush.
     dead: BTreeSet<u64>,
+    /// The oldest generation that the tables were last told to keep.
+    kept: u64,
 }
 
 #[derive(Debug)]
@@ -94,6 +101,19 @@ impl Flush {
             core.effects.extend(frozen.chain(core.files.take_removals()).map(Effect::Segments));
         }
         self.forced |= core.files.has_removals() && self.frozen_at + REMOVAL_DELAY <= core.now.mono;
+    }
+
+    /// Lets compactions get at what was deleted, also on a node that no longer writes.
+    pub fn free_deleted(&mut self, core: &mut Core, scans: &Scans) {
+        if self.frozen.is_empty() && self.frozen_at + DELETION_DELAY <= core.now.mono {
+            let stats = core.engine.stats();
+            self.forced |= stats.active_deletions >= DELETIONS_MIN.max(stats.active_rows / 4)
+                || *core.ids.dead() != self.dead;
+        }
+        // A reader may have kept the last compaction from giving up its old files.
+        if self.kept < core.engine.oldest_generation() {
+            self.merge_unused(core, scans);
+        }
     }
 
     pub fn hand_out(&mut self, core: &mut Core) {
@@ -212,8 +232,9 @@ impl Flush {
 
     /// Has tables merged, without the rows that nothing on the disk refers to, and no scan: one that
     /// began before its rows died reads them to the end.
-    pub fn merge_unused(&self, core: &mut Core, scans: &Scans) {
+    pub fn merge_unused(&mut self, core: &mut Core, scans: &Scans) {
         let oldest = core.engine.oldest_generation();
+        self.kept = oldest;
         let read = scans.data_ids();
         let dead = self.dead.union(&self.unused);
         let dead = dead.copied().filter(|id| !read.contains(id)).collect();

@@ -354,6 +354,20 @@ impl Replica {
         }
         self.with_driver(core, Driver::end_turn);
         self.reader.start_scans(core, &self.data, is_half_way, scans);
+        if self.data.sweeper.is_eager() {
+            self.sweep(core, scans, false);
+        }
+    }
+
+    /// Lets a leader look for rows that are due or stale.
+    pub fn sweep(&mut self, core: &mut Core, scans: &mut Scans, is_round: bool) {
+        if !self.leads() || self.data.loading.is_some() || self.data.machine.ledger().is_none() {
+            return;
+        }
+        let now = (self.member.raft.term(), self.member.raft.shard_time(core));
+        for search in self.data.sweeper.searches(&self.data.machine, now, is_round) {
+            scans.sweep(core, &self.data.descriptor, search);
+        }
     }
 
     /// Rows have arrived from the tables.

@@ -6,7 +6,7 @@
 //! | part | files | responsibility |
 //! | --- | --- | --- |
 //! | `Member` | `member`, `timed` | Raft: the role, the leader and the commit index |
-//! | `Data` | `data`, `rows`, `fetches`, `history`, `listings` | the applied rows, their newest changes and the state machine |
+//! | `Data` | `data`, `rows`, `fetches`, `history`, `listings`, `sweeper` | the applied rows, their newest changes, the state machine and its expiry |
 //! | `CatchUp` | `catch_up` | the log that is kept for followers that got a snapshot |
 //! | `Inbox` | `waiters` | the reads that have just arrived |
 //! | `Writer` | `write/`, `kv/` | commands on their way into the log, and key locks |
@@ -49,6 +49,7 @@ mod set;
 pub mod snapshot;
 pub mod status;
 mod store;
+mod sweeper;
 mod timed;
 mod waiters;
 mod write;

@@ -203,13 +203,12 @@ impl Store {
                 }
             }
             Found::Expired(scan, has_expired) => self.resume_scan(core, *scan, has_expired),
-            Found::Sweep { shard, found } => {
-                if let Some(replica) = self.replicas.get_mut(&shard)
-                    && replica.leads()
-                {
-                    for command in replica.data.machine.sweep_commands(found) {
-                        replica.propose(Origin::Own, command);
-                    }
+            Found::Sweep { shard, kind, found } => {
+                let Some(replica) = self.replicas.get_quietly(&shard) else { return false };
+                let commands = replica.data.sweeper.found(&replica.data.machine, kind, found);
+                if replica.leads() && (!commands.is_empty() || replica.data.sweeper.is_eager()) {
+                    let replica = self.replicas.get_mut(&shard).expect("just seen");
+                    commands.into_iter().for_each(|command| replica.propose(Origin::Own, command));
                 }
             }
             Found::Snapshot { shard, to, scan, rows, last } => {
@@ -276,6 +275,11 @@ impl Store {
         self.sender.start(core, &mut self.replicas, &mut self.scans, id, to);
     }
 
+    /// Has the memtable flushed, however little it has.
+    pub fn force_flush(&mut self) {
+        self.flush.forced = true;
+    }
+
     pub fn flush_if_due(&mut self, core: &mut Core) {
         self.flush.freeze_if_due(core, &mut self.replicas);
     }
@@ -314,18 +318,16 @@ impl Store {
     pub fn tend_disk(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
         self.disk_space.transfer_leaderships(core, &mut self.replicas);
         self.flush.forced |= self.disk_space.wants_flush(core, &self.replicas);
-        for replica in round.iter().filter_map(|id| self.replicas.get(id)) {
-            if replica.leads() && replica.data.loading.is_none() {
-                let due = replica.data.machine.due_spans(replica.member.raft.shard_time(core));
-                self.scans.sweep(core, &replica.data.descriptor, due);
-            }
-        }
         for id in round {
+            if let Some(replica) = self.replicas.get_quietly(id) {
+                replica.sweep(core, &mut self.scans, true);
+            }
             if self.replicas.get(id).is_some_and(|replica| replica.has_expired_batches(core)) {
                 self.propose(*id, Command::Log(Box::new(Write::Expire)));
             }
         }
         self.flush.hasten_removals(core);
+        self.flush.free_deleted(core, &self.scans);
         self.flush.release_kept_logs(core, &mut self.replicas);
         self.transfers.request_all(core, &self.replicas);
         self.scrubber.step(core, &self.replicas);
@@ -353,8 +355,8 @@ impl Store {
                     replica.fetched(core, fetch, &keys, rows);
                 }
             }
-            (FetchPurpose::Slice { scan }, Fetched::Range(rows, until)) => {
-                self.scans.sliced(core, scan, rows, until);
+            (FetchPurpose::Slice { scan }, Fetched::Range(slice)) => {
+                self.scans.sliced(core, scan, slice);
             }
             (FetchPurpose::Slice { scan }, Fetched::Walk(walked)) => {
                 self.scans.walked(core, scan, *walked);

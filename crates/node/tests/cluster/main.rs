@@ -1,6 +1,7 @@
 //! Nodes wired together by hand: no loss, a fixed delay, logs that are durable after a moment. What
 //! happens when things break is the simulator's subject; here is what happens when nothing does.
 
+mod ageing;
 mod answers;
 mod blocking;
 mod catch_up;

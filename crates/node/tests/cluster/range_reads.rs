@@ -3,7 +3,7 @@
 use super::sharded::{command, create, keys, make, make_ordered, one, range, spans};
 use super::*;
 use api::leaderless::Ask;
-use base::{KeyRange, Refusal};
+use base::KeyRange;
 use state::kv::Answer;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::meta::{Command, GAP};
@@ -131,12 +131,4 @@ fn a_node_looks_up_the_shards_that_its_map_lacks() {
     let starts: Vec<Answer> = shards.iter().map(|shard| shard.items()[0].clone()).collect();
     assert_eq!(starts, ["key1", "key2", "key3"].map(|key| Answer::Bytes(text(key))));
     assert!(shards.iter().all(|shard| matches!(shard.items()[1], Answer::Integer(1..=5))));
-}
-
-#[test]
-fn no_shard_is_asked_to_read_backwards_before_all_nodes_are_known_to_understand_it() {
-    let cluster = &mut Cluster::new(3, &Options::default());
-    let bucket = Bucket(state::keyspace::bucket::ORDERED);
-    let refused = cluster.call(1, reverse(bucket, KeyRange::all(), 1));
-    assert!(matches!(refused, Err(Failure::Refused(Refusal::Unsupported(_)))), "{refused:?}");
 }

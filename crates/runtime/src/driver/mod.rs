@@ -536,6 +536,12 @@ impl Shared {
                 let all = core.gateways.iter().flat_map(|gateway| gateway.unanswered(now));
                 let _ = reply.send(all.filter(|it| core.conns.contains_key(&it.conn)).collect());
             }
+            Command::Purge => {
+                let core = &mut *self.core.borrow_mut();
+                core.helpers.request_purge();
+                core.inputs.own.push(Input::Flush);
+                self.wake.notify_one();
+            }
             Command::Disconnect(conn) => {
                 if let Some(gateway) = self.core.borrow_mut().gateways.get_mut(gateway_of(conn)) {
                     gateway.kill(conn);

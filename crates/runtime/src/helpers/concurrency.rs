@@ -203,7 +203,9 @@ fn keys_are_read_while_another_thread_of_the_pool_waits_for_the_disk() {
     };
     assert_eq!(values, [Some(Bytes::from_static(b"value"))]);
     fixture.release(false);
-    let Ok(Input::Fetched(FetchId(1), Fetched::Range(rows, _))) = fixture.input() else {
+    let Ok(Input::Fetched(FetchId(1), Fetched::Range(storage::tables::RangeSlice { rows, .. }))) =
+        fixture.input()
+    else {
         panic!("the range was not read");
     };
     assert_eq!(rows.len(), 1);

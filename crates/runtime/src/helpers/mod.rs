@@ -200,6 +200,11 @@ impl Helpers {
         let _ = self.upkeep.send(upkeep::Job::Compact { oldest, dead: dead.into_iter().collect() });
     }
 
+    /// See [`Tables::request_purge`].
+    pub(crate) fn request_purge(&self) {
+        let _ = self.upkeep.send(upkeep::Job::RequestPurge);
+    }
+
     /// Has memory freed elsewhere, since that takes a while.
     pub(crate) fn discard(&self, tables: Vec<Arc<FrozenMemtable>>) {
         let _ = self.upkeep.send(upkeep::Job::Discard(tables));

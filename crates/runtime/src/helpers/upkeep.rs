@@ -26,6 +26,7 @@ pub(super) enum Job {
         oldest: u64,
         dead: BTreeSet<u64>,
     },
+    RequestPurge,
     Discard(Vec<Arc<FrozenMemtable>>),
     /// The log is blocked until there are so many bytes for it; zero says that it goes on.
     LogNeeds(u64),
@@ -62,6 +63,7 @@ fn serve<'scope>(
             match job {
                 Job::Flush(job) => upkeep.flush(job),
                 Job::Compact { oldest, dead } => upkeep.compact(oldest, dead),
+                Job::RequestPurge => tables.request_purge(),
                 Job::Discard(tables) => drop(tables),
                 Job::LogNeeds(bytes) => upkeep.log_needs(bytes),
                 Job::Merged(merged) => {

@@ -16,7 +16,7 @@ use crate::violation::Checker;
 use base::{Bytes, Key, KeyRange};
 use node::{Boot, Fetch, Fetched};
 use std::collections::{BTreeMap, BTreeSet};
-use storage::tables::{RangeLimit, Tables, TablesError, data_id};
+use storage::tables::{RangeLimit, RangeSlice, Tables, TablesError, data_id};
 
 /// Real tables for the hosts of one world.
 pub trait RealTables {
@@ -81,7 +81,7 @@ impl ShadowTables {
         let Some((kept, real)) = kept.or(self.generations.first_key_value()) else { return Ok(()) };
         let (kept, real) = (*kept, *real);
         for _ in 0..PIECES_MAX {
-            if !tables.compact(real, dead)?.more {
+            if !tables.compact(real, dead)?.more && !tables.purge()? {
                 self.generations = self.generations.split_off(&kept);
                 return Ok(());
             }
@@ -107,8 +107,7 @@ impl ShadowTables {
             {
                 Some(real) if !self.is_dead(&range.start) => {
                     let limit = RangeLimit { rows: *rows_max, bytes: *bytes_max };
-                    let slice = tables.range(range, real, limit)?;
-                    Some(Fetched::Range(slice.rows, slice.covered_until))
+                    Some(Fetched::Range(tables.range(range, real, limit)?))
                 }
                 _ => None,
             },
@@ -120,6 +119,17 @@ impl ShadowTables {
             },
         })
     }
+}
+
+/// An answer without its tombstones, which the two kinds of tables remove at different times.
+fn without_tombstones(fetched: &Fetched) -> Fetched {
+    let mut fetched = fetched.clone();
+    match &mut fetched {
+        Fetched::Range(slice) => slice.tombstones = 0,
+        Fetched::Walk(walked) => walked.passed = Default::default(),
+        Fetched::Keys(_) | Fetched::Damaged(_) => {}
+    }
+    fetched
 }
 
 /// All rows.
@@ -147,7 +157,8 @@ impl World<'_> {
             rows_max: usize::MAX,
             bytes_max: usize::MAX,
         };
-        self.compare_shadow(number, &everything, &Fetched::Range(rows.to_vec(), None));
+        let slice = RangeSlice { rows: rows.to_vec(), ..RangeSlice::default() };
+        self.compare_shadow(number, &everything, &Fetched::Range(slice));
     }
 
     /// A run became a table of the model.
@@ -181,7 +192,9 @@ impl World<'_> {
     pub(super) fn compare_shadow(&mut self, number: usize, asked: &Fetch, model: &Fetched) {
         match self.hosts[number].shadow.answer(asked) {
             Ok(None) => {}
-            Ok(Some(real)) if real == *model => self.hit(Mark::RealTables),
+            Ok(Some(real)) if without_tombstones(&real) == without_tombstones(model) => {
+                self.hit(Mark::RealTables)
+            }
             Ok(Some(real)) => {
                 let n = number + 1;
                 let what = format!("tables of n{n} answer {asked:?} with {real:?}, not {model:?}");

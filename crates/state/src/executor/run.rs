@@ -83,6 +83,8 @@ pub(crate) struct Executor<'a> {
     pub(super) own_cache: CollectionCache,
     /// How much of idle journals the batch may still fold.
     pub(super) folds_left: usize,
+    /// Elements that the pops of this run have asked for.
+    pub(crate) popped: u64,
     /// Seeds that were given out.
     seeds: u64,
     /// See [`Batch::add_salt`].
@@ -130,6 +132,7 @@ impl<'a> Executor<'a> {
             open: OpenCollections::default(),
             own_cache: CollectionCache::default(),
             folds_left: FOLDS_MAX,
+            popped: 0,
             seeds: 0,
             salt: batch.salt(),
             undeclared: Undeclared::of(batch),
@@ -164,7 +167,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    pub(super) fn look(&self, at: &RowKey) -> Option<Row> {
+    pub(crate) fn look(&self, at: &RowKey) -> Option<Row> {
         crate::progress::note();
         if let Some(overlay) = &self.overlay {
             if let Some(row) = overlay.rows.get(at) {

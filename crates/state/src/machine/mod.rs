@@ -238,7 +238,16 @@ impl Machine {
     pub fn sweep_commands(&self, found: impl IntoIterator<Item = (Space, Bytes)>) -> Vec<Command> {
         let shard = found.into_iter().filter(|(space, _)| *space == Space::SHARD);
         let index = shard.map(|(_, key)| key).take(SWEEP_ROWS_MAX).collect();
-        sweep::commands(index, self.ledger().and_then(two_phase::Ledger::bounds).map(|it| &**it))
+        sweep::commands(index, self.bounds())
+    }
+
+    /// The command that removes the stale ones among these rows of the expiry index.
+    pub fn prune_command(&self, index: Vec<Bytes>) -> Option<Command> {
+        sweep::pruning(index, self.bounds())
+    }
+
+    fn bounds(&self) -> Option<&two_phase::Bounds> {
+        self.ledger().and_then(two_phase::Ledger::bounds).map(|it| &**it)
     }
 }
 

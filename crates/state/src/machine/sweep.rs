@@ -18,9 +18,9 @@ use crate::keyspace::row::{
     self, LargeValue, ORPHAN_CHECK_MS, Row, TAG_EXPIRY, TAG_FIELD_EXPIRY, TAG_JOURNAL,
     TAG_ORPHAN_CHECK, TAG_PAGE_TOMBSTONE, TAG_SESSION_DUE,
 };
-use crate::keyspace::{Batch, Op, Rows, events, session};
-use crate::redis::FOLD;
+use crate::keyspace::{Batch, Bucket, Op, Rows, events, session};
 use crate::redis::hash::PURGE;
+use crate::redis::{FOLD, PRUNE};
 use crate::two_phase::{Bounds, position};
 use base::checksum::hash64;
 use base::{Bytes, KeyRange, Stamp};
@@ -55,11 +55,8 @@ pub(crate) fn commands(mut index: Vec<Bytes>, bounds: Option<&Bounds>) -> Vec<Co
 fn deletion(index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Command> {
     let (mut hashes, mut others) = (Vec::new(), Vec::new());
     for due in index {
-        let hash = row::of_field_expiry_index(&due).filter(|(_, bucket, key)| {
-            // What a split has left behind is only deleted, by a plain sweep.
-            let position = position(&row::place(*bucket, key));
-            position.zip(bounds).is_none_or(|(at, bounds)| bounds.around(&at).is_some())
-        });
+        let hash = row::of_field_expiry_index(&due);
+        let hash = hash.filter(|(_, bucket, key)| is_own(*bucket, key, bounds));
         match hash {
             Some(hash) => hashes.push(hash),
             None => others.push(due),
@@ -79,6 +76,21 @@ fn deletion(index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Command> {
         (bucket, Op::Command(vec![PURGE.into(), key, due_ms.to_string().into(), count.clone()]))
     });
     Some(Command::Kv(Batch { conditions: Vec::new(), ops: ops.collect() }))
+}
+
+/// The command that removes the stale ones among these rows of the expiry index.
+pub(crate) fn pruning(mut index: Vec<Bytes>, bounds: Option<&Bounds>) -> Option<Command> {
+    let of = |row: &Bytes| row::of_expiry_index(row).ok();
+    index.retain(|row| of(row).is_some_and(|(_, bucket, key)| is_own(bucket, &key, bounds)));
+    let (_, bucket, _) = of(index.first()?)?;
+    index.insert(0, PRUNE.into());
+    Some(Command::Kv(Batch::one(bucket, Op::Command(index))))
+}
+
+/// Whether the shard has a key. What a split has left behind is only deleted, by a plain sweep.
+fn is_own(bucket: Bucket, key: &[u8], bounds: Option<&Bounds>) -> bool {
+    let position = position(&row::place(bucket, key));
+    position.zip(bounds).is_none_or(|(at, bounds)| bounds.around(&at).is_some())
 }
 
 /// The row that an index row points at.

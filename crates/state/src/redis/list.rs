@@ -5,6 +5,7 @@ use super::collection::Side::First;
 use super::errors::{NO_SUCH_KEY, SYNTAX, arity};
 use super::{Call, CommandResult, integer as count};
 use crate::executor::CommandError;
+use crate::executor::btree::MISSING;
 use crate::executor::collection::Collection;
 use crate::keyspace::Answer;
 use crate::keyspace::row::Kind;
@@ -42,8 +43,19 @@ impl Collection {
     /// Takes up to `most` elements from an end, the outermost first.
     fn pop(&mut self, on: &mut Call, end: End, most: u64) -> Result<Vec<Answer>, CommandError> {
         let most = most.min(self.len());
-        let from = if end == End::Left { 0 } else { self.len() - most };
-        let taken = self.range(on, First, from, most)?;
+        let length = self.len();
+        let from_end =
+            |skipped: u64| if end == End::Left { skipped } else { length - most - skipped };
+        if on.executor.lacks_rows() {
+            // This run is discarded, so it asks for the pages that this pop will need in the next.
+            let skipped = on.executor.popped.min(length - most);
+            on.executor.popped += most;
+            return self.range(on, First, from_end(skipped), most).and(Err(MISSING));
+        }
+        let from = from_end(0);
+        let taken = self.range(on, First, from, most);
+        on.executor.popped += most;
+        let taken = taken?;
         self.remove_range(on, First, from, most)?;
         let mut taken: Vec<Answer> = taken.into_iter().map(|(_, it)| Answer::Bytes(it)).collect();
         if end == End::Right {

@@ -45,6 +45,7 @@ mod lock;
 pub mod number;
 mod plain;
 mod prefetch;
+mod prune;
 mod random;
 pub mod rdb;
 pub mod replicated;
@@ -69,6 +70,7 @@ pub use call::{Call, CommandResult};
 pub use call::{Plan, Run};
 pub(crate) use collection::FOLD;
 pub use hash::FIELD_EXPIRY_MS_MAX;
+pub(crate) use prune::PRUNE;
 pub use request::{
     blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits, patience_ms,
     roams, wait_line, writes,

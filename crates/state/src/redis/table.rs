@@ -297,10 +297,11 @@ pub static COMMANDS: &[Spec<Run>] = &[
 
 /// Commands that gateways and leaders send. They are not among [`COMMANDS`], so clients cannot.
 #[rustfmt::skip]
-static INTERNAL: [Spec<Run>; 3] = [
+static INTERNAL: [Spec<Run>; 4] = [
     row(Underpin, session::OPEN, 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "", Data(session::open), ""),
     row(Hashes, hash::PURGE, 4, WRITE | NO_SCRIPT, KEY, "", Data(hash::purge), ""),
     row(Generic, collection::FOLD, 2, WRITE | NO_SCRIPT, NO_KEYS, "", Data(collection::fold), ""),
+    row(Generic, super::PRUNE, -2, WRITE | NO_SCRIPT, NO_KEYS, "", Data(super::prune::prune), ""),
 ];
 
 /// The command of that name, in letters of any case.

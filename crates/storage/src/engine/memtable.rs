@@ -104,6 +104,8 @@ pub(super) struct Memtable {
     /// that come later are on their own, so a row has one dead value at most.
     arena: Arena,
     pub bytes: usize,
+    /// How many of its writes were deletions.
+    pub deletions: usize,
     pub first_seq: u64,
     pub last_seq: u64,
 }
@@ -117,6 +119,7 @@ impl Memtable {
             order: Order::default(),
             arena: Arena::default(),
             bytes: 0,
+            deletions: 0,
             first_seq: 0,
             last_seq: 0,
         }
@@ -219,6 +222,19 @@ impl Memtable {
         let key_of = |row| &self.rows.get(row).key[..];
         let rows = self.order.range_backward(&range.start, range.end.as_deref(), key_of);
         Box::new(rows.map(|row| self.rows.get(row)).map(move |row| (&row.key, row.at(seq))))
+    }
+
+    /// The first key of a range, in this direction, that was written after `seq`.
+    pub fn first_written(&self, range: &KeyRange, direction: Direction, seq: u64) -> Option<&Key> {
+        let (start, end) = (&range.start[..], range.end.as_deref());
+        let key_of = |row| &self.rows.get(row).key[..];
+        let is_newer = |row: &u32| self.rows.get(*row).latest.seq > seq;
+        let first = match direction {
+            _ if range.is_empty() => None,
+            Direction::Forward => self.order.range(start, end, key_of).find(is_newer),
+            Direction::Backward => self.order.range_backward(start, end, key_of).find(is_newer),
+        };
+        first.map(|row| &self.rows.get(row).key)
     }
 
     fn in_order(&self, start: &[u8], end: Option<&[u8]>) -> impl Iterator<Item = &Row> {

@@ -35,6 +35,7 @@
 //! it in memory.
 
 mod cache;
+mod gaps;
 mod index;
 mod memtable;
 mod order;
@@ -42,12 +43,15 @@ mod pinned;
 #[cfg(test)]
 mod tests;
 
+use crate::tables::Direction;
 use base::{Key, KeyRange};
 use bytes::Bytes;
 use cache::Cache;
+pub use gaps::Gap;
+use gaps::Gaps;
 pub use index::Hash;
 use memtable::Memtable;
-pub use pinned::Pinned;
+pub use pinned::{Passed, Pinned};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -209,6 +213,8 @@ pub struct Slice {
     pub rows: Vec<(Key, Bytes)>,
     /// Where the next slice begins; `None` if the range has no more rows.
     pub next: Option<Key>,
+    /// The tombstones of memtables that were passed.
+    pub tombstones: u64,
 }
 
 /// The engine in numbers.
@@ -234,6 +240,10 @@ pub struct EngineStats {
     pub cache_hits: u64,
     /// Lookups of the latest version so far that had to ask elsewhere.
     pub cache_misses: u64,
+    /// Tombstones that range reads have passed so far.
+    pub tombstones_passed: u64,
+    /// Deletions that were written into the memtable that takes writes.
+    pub active_deletions: usize,
 }
 
 /// Memtables, views and row cache of one node. See the [module](self).
@@ -259,6 +269,8 @@ pub struct Engine {
     garbage: Vec<Arc<FrozenMemtable>>,
     cache_hits: u64,
     cache_misses: u64,
+    gaps: Gaps,
+    tombstones_passed: u64,
 }
 
 impl Engine {
@@ -282,6 +294,8 @@ impl Engine {
             garbage: Vec::new(),
             cache_hits: 0,
             cache_misses: 0,
+            gaps: Gaps::default(),
+            tombstones_passed: 0,
         }
     }
 
@@ -301,6 +315,10 @@ impl Engine {
     /// Adds a row to the write that was begun.
     pub fn put(&mut self, key: &[u8], value: Option<Bytes>) {
         let (hash, view_seqs) = (self.hash(key), &self.view_seqs);
+        match value {
+            Some(_) => self.gaps.fill(key),
+            None => self.active.deletions += 1,
+        }
         let is_cached = self.cache.update(hash, key, &value);
         if !self.watched.is_empty()
             && let Some(watched) = self.watched.get_mut(key)
@@ -559,10 +577,36 @@ impl Engine {
             if let Some(Some(value)) = value {
                 bytes += key.len() + value.len();
                 slice.rows.push((key, value));
+            } else {
+                slice.tombstones += 1;
             }
         }
         slice.next = covered_until.filter(|until| range.end.as_ref().is_none_or(|end| until < end));
         slice
+    }
+
+    /// Moves the beginning of a read past the tombstones that earlier reads have found there.
+    pub fn skip_gap(&self, view: ViewId, range: &mut KeyRange, direction: Direction) {
+        self.gaps.skip(range, direction, self.view(view).seq);
+    }
+
+    /// Learns which tombstones a read of `view` has passed.
+    pub fn note_passed(&mut self, view: ViewId, passed: Passed) {
+        self.tombstones_passed += passed.tombstones;
+        let seq = self.view(view).seq;
+        // What was written since the view began must still be at hand.
+        if seq < self.seq && (self.active.is_empty() || self.active.first_seq > seq + 1) {
+            return;
+        }
+        for mut gap in passed.gaps {
+            if seq < self.seq {
+                let range = KeyRange { start: gap.start.clone(), end: Some(gap.end.clone()) };
+                if let Some(key) = self.active.first_written(&range, gap.direction, seq) {
+                    gap.cut_at(key);
+                }
+            }
+            self.gaps.add(gap, seq);
+        }
     }
 
     /// Bytes of memtables that are not in the tables yet, the active one among them.
@@ -593,6 +637,8 @@ impl Engine {
             fetches: self.fetches.len(),
             cache_hits: self.cache_hits,
             cache_misses: self.cache_misses,
+            tombstones_passed: self.tombstones_passed,
+            active_deletions: self.active.deletions,
         }
     }
 

@@ -3,8 +3,10 @@
 //! Frozen memtables and the tables never change, so any thread may read them. Only the active
 //! memtable belongs to the node's thread. [`Engine::pin`] therefore takes references to its next rows,
 //! and ends the slice where they end. [`Pinned::read`] then merges all three, in either direction,
-//! without copying a row.
+//! without copying a row. A slice skips a known [gap](super::gaps) at its beginning, ends at the next
+//! large one, and reports those that it finds.
 
+use super::gaps::{Gap, INNER_MIN, LEADING_MIN};
 use super::{Engine, FrozenMemtable, Limit, ViewId};
 use crate::tables::{Direction, Tables, TablesError};
 use base::{Key, KeyRange};
@@ -23,6 +25,8 @@ pub struct Pinned {
     range: KeyRange,
     /// Where that part ends, if the range goes on.
     boundary: Option<Key>,
+    /// Whether a known gap begins there.
+    ends_at_gap: bool,
     /// The active memtable's rows in the order of reading; `None` is a deletion.
     active: Vec<(Key, Option<Bytes>)>,
     /// Newest first.
@@ -31,8 +35,17 @@ pub struct Pinned {
 
 impl Engine {
     /// Pins the next slice of `range`. The work is bounded by `limit`, and so is that of reading it.
-    pub fn pin(&self, view: ViewId, range: KeyRange, direction: Direction, limit: Limit) -> Pinned {
+    pub fn pin(
+        &self,
+        view: ViewId,
+        mut range: KeyRange,
+        direction: Direction,
+        limit: Limit,
+    ) -> Pinned {
         let view = self.view(view);
+        self.gaps.skip(&mut range, direction, view.seq);
+        let gap = self.gaps.next(&range, direction, view.seq);
+        let range = up_to(range, gap.clone(), direction);
         let (mut active, mut taken, mut boundary) = (Vec::new(), Taken::default(), None);
         for (key, version) in self.active.range_towards(&range, direction, view.seq) {
             if taken.has_reached(limit) {
@@ -42,14 +55,43 @@ impl Engine {
             taken.add(key, version.and_then(Option::as_ref));
             active.extend(version.map(|value| (key.clone(), value.clone())));
         }
-        let range = match (boundary.clone(), direction) {
-            (None, _) => range,
-            (Some(end), Direction::Forward) => KeyRange { end: Some(end), ..range },
-            (Some(start), Direction::Backward) => KeyRange { start, ..range },
-        };
+        let range = up_to(range, boundary.clone(), direction);
+        let (ends_at_gap, boundary) = (boundary.is_none() && gap.is_some(), boundary.or(gap));
         let frozen = self.frozen_of(view).cloned().collect();
         let (seq, generation) = (view.seq, view.generation);
-        Pinned { seq, generation, direction, limit, range, boundary, active, frozen }
+        Pinned { seq, generation, direction, limit, range, boundary, ends_at_gap, active, frozen }
+    }
+}
+
+/// The part of a range that is read before a boundary.
+fn up_to(range: KeyRange, boundary: Option<Key>, direction: Direction) -> KeyRange {
+    match (boundary, direction) {
+        (None, _) => range,
+        (Some(end), Direction::Forward) => KeyRange { end: Some(end), ..range },
+        (Some(start), Direction::Backward) => KeyRange { start, ..range },
+    }
+}
+
+/// The tombstones that a read has passed, for [`Engine::note_passed`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Passed {
+    /// How many they were.
+    pub tombstones: u64,
+    /// Where many of them lay together.
+    pub gaps: Vec<Gap>,
+}
+
+impl Passed {
+    /// Those of a forward read from `start`, which has seen no row before `end`.
+    pub fn leading(tombstones: u64, start: &[u8], end: Option<&[u8]>) -> Passed {
+        let gap = |end| {
+            let (start, end) = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
+            Gap { start, end, tombstones, direction: Direction::Forward }
+        };
+        Passed {
+            tombstones,
+            gaps: Vec::from_iter(end.filter(|_| tombstones >= LEADING_MIN).map(gap)),
+        }
     }
 }
 
@@ -76,12 +118,13 @@ impl Pinned {
 
     /// Hands its rows to `take`, in order, until that refuses one. `tables` come with the number
     /// that they have for [its generation](Pinned::generation), and are needed unless that is zero.
-    /// Returns the [boundary](Direction::boundary_before) of the rest of the range, if there is one.
+    /// Returns the [boundary](Direction::boundary_before) of the rest of the range, if there is one,
+    /// and the tombstones that it has passed.
     pub fn read(
         &self,
         tables: Option<(&dyn Tables, u64)>,
         take: impl FnMut(&Key, &Bytes) -> bool,
-    ) -> Result<Option<Key>, TablesError> {
+    ) -> Result<(Option<Key>, Passed), TablesError> {
         let active: Rows = Box::new(self.active.iter().map(|(key, value)| (key, value.as_ref())));
         let frozen = self.frozen.iter().map(|frozen| -> Rows {
             let rows = frozen.table.range_towards(&self.range, self.direction, self.seq);
@@ -90,9 +133,12 @@ impl Pinned {
         let mut sources: Vec<_> =
             [active].into_iter().chain(frozen).map(Iterator::peekable).collect();
         sources.retain_mut(|source| source.peek().is_some());
-        let (direction, limit) = (self.direction, self.limit);
-        let mut merge =
-            Merge { sources, direction, limit, taken: Taken::default(), boundary: None, take };
+        let (direction, limit, taken) = (self.direction, self.limit, Taken::default());
+        let (first, last) = (Some(self.range.start.clone()), self.range.end.clone());
+        let (first, last) =
+            if direction == Direction::Forward { (first, last) } else { (last, first) };
+        let run = Run { from: first, after: None, tombstones: 0, passed: Passed::default() };
+        let mut merge = Merge { sources, direction, limit, taken, boundary: None, run, take };
         if self.generation > 0 {
             let (tables, generation) = tables.expect("a view of a generation reads the tables");
             tables.scan(&self.range, direction, generation, &mut |key, value| {
@@ -102,7 +148,14 @@ impl Pinned {
         if merge.boundary.is_none() {
             merge.advance_to(None);
         }
-        Ok(merge.boundary.or_else(|| self.boundary.clone()))
+        // A run that reaches a known gap extends it, however short the run is.
+        let joins_gap = self.ends_at_gap && merge.boundary.is_none();
+        if let Some(end) = merge.boundary.as_ref().or(last.as_ref())
+            && (joins_gap || merge.run.is_long())
+        {
+            merge.run.keep(end.clone(), direction);
+        }
+        Ok((merge.boundary.or_else(|| self.boundary.clone()), merge.run.passed))
     }
 }
 
@@ -131,6 +184,44 @@ impl Taken {
     }
 }
 
+/// The tombstones since the last row.
+struct Run {
+    /// Where the slice began, if that is a key.
+    from: Option<Key>,
+    /// The last row.
+    after: Option<Key>,
+    tombstones: u64,
+    passed: Passed,
+}
+
+impl Run {
+    fn add_tombstone(&mut self) {
+        self.tombstones += 1;
+        self.passed.tombstones += 1;
+    }
+
+    fn is_long(&self) -> bool {
+        self.tombstones >= if self.after.is_none() { LEADING_MIN } else { INNER_MIN }
+    }
+
+    /// A row ends the run.
+    fn end_at(&mut self, key: &Key, direction: Direction) {
+        if self.is_long() {
+            self.keep(direction.boundary_before(key), direction);
+        }
+        (self.after, self.tombstones) = (Some(key.clone()), 0);
+    }
+
+    /// Reports the run as a gap that reaches to this boundary.
+    fn keep(&mut self, until: Key, direction: Direction) {
+        let behind_row = self.after.as_ref().map(|key| direction.reversed().boundary_before(key));
+        let Some(from) = behind_row.or_else(|| self.from.clone()) else { return };
+        let (start, end) =
+            if direction == Direction::Forward { (from, until) } else { (until, from) };
+        self.passed.gaps.push(Gap { start, end, tombstones: self.tombstones, direction });
+    }
+}
+
 /// Merges the memtables into the rows of the tables, as these come.
 struct Merge<'a, F> {
     /// Newest first.
@@ -140,20 +231,27 @@ struct Merge<'a, F> {
     taken: Taken,
     /// Where the merge has stopped.
     boundary: Option<Key>,
+    run: Run,
     take: F,
 }
 
 impl<'a, F: FnMut(&Key, &Bytes) -> bool> Merge<'a, F> {
     /// Visits all rows up to and including the tables' next one, or all if the tables have no more.
     /// Returns whether the merge goes on.
-    fn advance_to(&mut self, below: Option<(&Key, &Bytes)>) -> bool {
+    fn advance_to(&mut self, below: Option<(&Key, Option<&Bytes>)>) -> bool {
         while let Some((key, value)) = self.next_in_memory(below.map(|(key, _)| key)) {
             let goes_on = self.visit(key, value);
             if !goes_on || below.is_some_and(|(hidden, _)| hidden == key) {
                 return goes_on;
             }
         }
-        below.is_none_or(|(key, value)| self.visit(key, Some(value)))
+        match below {
+            Some((key, value @ Some(_))) => return self.visit(key, value),
+            // These do not count for the limit, so that a slice does not depend on compactions.
+            Some((_, None)) => self.run.add_tombstone(),
+            None => {}
+        }
+        true
     }
 
     /// The newest version of the memtables' next row, unless that row comes after `last`.
@@ -175,6 +273,10 @@ impl<'a, F: FnMut(&Key, &Bytes) -> bool> Merge<'a, F> {
             return false;
         }
         self.taken.add(key, value);
+        match value {
+            Some(_) => self.run.end_at(key, self.direction),
+            None => self.run.add_tombstone(),
+        }
         true
     }
 }

@@ -229,12 +229,14 @@ impl World {
             let limit = Limit { rows: draw(20), bytes: draw(400), visits: draw(20) };
             let (before, enough) = (left.clone(), rows.len() + draw(20));
             let pinned = self.engine.pin(id, left.clone(), direction, limit);
-            let boundary = pinned.read(Some((&self.tables, pinned.generation())), |key, value| {
+            let read = pinned.read(Some((&self.tables, pinned.generation())), |key, value| {
                 let is_wanted = rows.len() < enough;
                 rows.extend(is_wanted.then(|| (key.clone(), value.clone())));
                 is_wanted
             });
-            match (boundary.unwrap(), direction) {
+            let (boundary, passed) = read.unwrap();
+            self.engine.note_passed(id, passed);
+            match (boundary, direction) {
                 (None, _) => return rows,
                 (Some(start), Direction::Forward) => left.start = start,
                 (end, Direction::Backward) => left.end = end,
@@ -390,5 +392,128 @@ fn deleted_rows_count_as_work_in_a_slice() {
     let view = engine.open_view();
     let limit = Limit { rows: 10, bytes: 1000, visits: 40 };
     let slice = engine.merge(view, &KeyRange::all(), Vec::new(), None, limit);
-    assert_eq!(slice, Slice { rows: vec![], next: Some(key(40)) });
+    assert_eq!(slice, Slice { rows: vec![], next: Some(key(40)), tombstones: 40 });
+}
+
+/// A store whose keys are numbers, with a map as its model.
+struct Queue {
+    engine: Engine,
+    tables: ModelTables,
+    model: std::collections::BTreeSet<u64>,
+}
+
+impl Queue {
+    fn new() -> Queue {
+        Queue { engine: engine(), tables: ModelTables::new(), model: Default::default() }
+    }
+
+    fn key(number: u64) -> Key {
+        [7u64.to_be_bytes(), number.to_be_bytes()].concat().into()
+    }
+
+    fn write(&mut self, numbers: impl Iterator<Item = u64>, is_there: bool) {
+        for number in numbers {
+            self.engine.write([(Queue::key(number), is_there.then(Bytes::new))]);
+            _ = if is_there { self.model.insert(number) } else { self.model.remove(&number) };
+        }
+    }
+
+    fn flush(&mut self) {
+        let Some(job) = self.engine.freeze() else { return };
+        let rows = Vec::from_iter(job.rows.rows());
+        self.engine.flushed(job.id, self.tables.ingest(&mut rows.into_iter()).unwrap());
+    }
+
+    /// The first rows of a view. `meanwhile` runs while each slice is with the fetch thread.
+    fn read(
+        &mut self,
+        (view, direction): (ViewId, Direction),
+        count: usize,
+        mut meanwhile: impl FnMut(&mut Queue),
+    ) -> Vec<u64> {
+        let (mut left, mut rows) = (KeyRange::of_prefix(&7u64.to_be_bytes()), Vec::new());
+        while rows.len() < count {
+            let pinned = self.engine.pin(view, left.clone(), direction, Limit::new(200, 1 << 20));
+            let read = pinned.read(Some((&self.tables, pinned.generation())), |key, _| {
+                let is_wanted = rows.len() < count;
+                rows.extend(is_wanted.then(|| u64::from_be_bytes(key[8..].try_into().unwrap())));
+                is_wanted
+            });
+            let (boundary, passed) = read.unwrap();
+            meanwhile(self);
+            self.engine.note_passed(view, passed);
+            match (boundary, direction) {
+                (None, _) => break,
+                (Some(start), Direction::Forward) => left.start = start,
+                (end, Direction::Backward) => left.end = end,
+            }
+        }
+        rows
+    }
+
+    fn first(&self, direction: Direction, count: usize) -> Vec<u64> {
+        match direction {
+            Direction::Forward => self.model.iter().copied().take(count).collect(),
+            Direction::Backward => self.model.iter().rev().copied().take(count).collect(),
+        }
+    }
+}
+
+#[test]
+fn a_queue_passes_each_tombstone_a_few_times_also_behind_a_row_that_stays() {
+    for (direction, stuck) in
+        [Direction::Forward, Direction::Backward].into_iter().flat_map(|it| [(it, 0), (it, 1)])
+    {
+        let (mut queue, jobs) = (Queue::new(), 10_000);
+        let at = |n: u64| if direction == Direction::Forward { n } else { 2 * jobs - n };
+        queue.write((0..100).map(at), true);
+        for job in 100..jobs {
+            queue.write([at(job)].into_iter(), true);
+            queue.write([at(job - 100 + stuck)].into_iter(), false);
+            if job % 3_000 == 0 {
+                queue.flush();
+            }
+            let view = queue.engine.open_view();
+            assert_eq!(queue.read((view, direction), 2, |_| ()), queue.first(direction, 2));
+            queue.engine.close_view(view);
+        }
+        let passed = queue.engine.stats().tombstones_passed;
+        assert!(passed < 40 * jobs, "{passed} tombstones, {direction:?}, {stuck} stuck");
+    }
+}
+
+#[test]
+fn no_gap_hides_a_row_from_any_view() {
+    for seed in 0..12 {
+        let (mut queue, mut random) = (Queue::new(), base::Random::new(seed));
+        let mut views = VecDeque::new();
+        let change = |queue: &mut Queue, random: &mut base::Random| {
+            let first = random.below(3_000);
+            match random.below(12) {
+                0 => queue.flush(),
+                1 | 2 => queue.write(first..first + random.below(1_500), false),
+                3..=5 => queue.write(first..first + 1, true),
+                6 => queue.write(queue.model.first().copied().into_iter(), false),
+                _ => {}
+            }
+        };
+        for _ in 0..300 {
+            change(&mut queue, &mut random);
+            let direction = [Direction::Forward, Direction::Backward][random.below(2) as usize];
+            let count = [1, 3, usize::MAX][random.below(3) as usize];
+            views.push_back((
+                queue.engine.open_view(),
+                direction,
+                count,
+                queue.first(direction, count),
+            ));
+            while views.len() > 3 || random.chance(2, 3) {
+                let at = random.below(4) as usize % views.len().max(1);
+                let Some((view, direction, count, expected)) = views.remove(at) else { break };
+                let read = queue.read((view, direction), count, |it| change(it, &mut random));
+                assert_eq!(read, expected, "seed {seed}");
+                queue.engine.close_view(view);
+            }
+        }
+    }
 }

@@ -29,7 +29,9 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::garbage::Garbage;
+use super::purge::{Census, Purge};
 use super::reserve::Reserve;
+use super::runs::Runs;
 use super::writeback::{TableFiles, Writeback};
 use super::{
     Compacted, DATA_ID_BYTES, Direction, Reserved, Run, Tables, TablesError, TablesStats, Visitor,
@@ -66,8 +68,8 @@ pub struct LsmOptions {
     pub table_bytes: u64,
     /// Fresh runs from which on they are merged; default 4.
     pub fresh_runs: u8,
-    /// If a quarter of the tables are rows of dead ids that no merge reaches, everything is
-    /// rewritten, provided it takes no more than this; default 1 GiB.
+    /// Up to this size, everything is rewritten at once to be rid of tombstones, or of rows of dead
+    /// ids that no merge reaches; default 1 GiB. Larger tables are purged piece by piece.
     pub rewrite_bytes_max: u64,
     /// Bytes kept for a full disk: for a memtable that must be written out, and for the log if it
     /// can't go on before that. Default 48 MiB, a memtable and a segment.
@@ -106,6 +108,7 @@ pub struct LsmTables {
     cache: Arc<Cache>,
     dead: Arc<Mutex<BTreeSet<u64>>>,
     garbage: Mutex<Garbage>,
+    purge: Mutex<Purge>,
     files: TableFiles,
     ingesting: Mutex<()>,
     compacting: Mutex<()>,
@@ -115,9 +118,22 @@ pub struct LsmTables {
 
 #[derive(Debug)]
 struct State {
-    /// The generations that may be read, and at which sequence number. Never empty.
-    readable: BTreeMap<u64, u64>,
+    /// The generations that may be read. Never empty.
+    readable: BTreeMap<u64, Readable>,
     ingesting: bool,
+}
+
+/// How a generation is read: keys at a sequence number, and ranges in its files.
+#[derive(Debug)]
+struct Readable {
+    at: u64,
+    runs: Arc<Runs>,
+}
+
+impl Readable {
+    fn new(at: u64, tree: &AnyTree) -> Readable {
+        Readable { at, runs: Arc::new(Runs::of(tree)) }
+    }
 }
 
 impl State {
@@ -131,10 +147,10 @@ impl State {
 
     /// Lets readers of the newest generation see the files that a compaction left. Not during an
     /// ingestion: its number may have been taken already, and its rows are not of this generation.
-    fn caught_up(&mut self, next: u64) {
+    fn caught_up(&mut self, next: u64, tree: &AnyTree) {
         if !self.ingesting {
             let newest = self.newest();
-            self.readable.insert(newest, next);
+            self.readable.insert(newest, Readable::new(next, tree));
         }
     }
 }
@@ -237,7 +253,7 @@ impl LsmTables {
             tree.get_highest_persisted_seqno().unwrap_or(0) + 1
         };
         next.fetch_max(newest.max(1));
-        let readable = [(newest, newest.max(1))].into();
+        let readable = [(newest, Readable::new(newest.max(1), &tree))].into();
         let reserve = Reserve::open(path, options.reserve_bytes).map_err(|error| {
             io_error(format!("opening the reserve in {}", path.display()), &error)
         })?;
@@ -249,6 +265,7 @@ impl LsmTables {
             cache,
             dead,
             garbage: Mutex::default(),
+            purge: Mutex::default(),
             files,
             ingesting: Mutex::new(()),
             compacting: Mutex::new(()),
@@ -286,8 +303,8 @@ impl LsmTables {
     fn readable(&self, asked: u64) -> Result<(RwLockReadGuard<'_, State>, u64), TablesError> {
         let state = self.state();
         match state.readable.get(&asked) {
-            Some(at) => {
-                let at = *at;
+            Some(readable) => {
+                let at = readable.at;
                 Ok((state, at))
             }
             None => {
@@ -357,7 +374,7 @@ impl LsmTables {
         // The merge may need the room that they leave.
         self.give_up_old()?;
         if self.is_short() {
-            self.reclaim_once()?;
+            self.reclaim_once(self.options.table_bytes)?;
         } else {
             self.merge_levels(self.options.fresh_runs, self.options.table_bytes)?;
         }
@@ -377,12 +394,12 @@ impl LsmTables {
         lock(&self.reserve).is_short()
     }
 
-    /// Brings deletes nearer to what they delete.
-    fn reclaim_once(&self) -> Result<(), Error> {
+    /// Brings deletes nearer to what they delete; whether it could.
+    fn reclaim_once(&self, table_bytes: u64) -> Result<bool, Error> {
         if reclaim::must_be_cut(&self.tree) {
             self.cover_fresh()?;
         }
-        reclaim::step(&self.tree, self.options.table_bytes, self.watermark()).map(drop)
+        reclaim::step(&self.tree, table_bytes, self.watermark())
     }
 
     /// Writes a row of the fresh run once more, as it is. Two runs with a row in common are merged,
@@ -397,7 +414,7 @@ impl LsmTables {
         let key = copied(fresh.metadata.key_range.min());
         let value = {
             let state = self.state();
-            self.tree.get(&key, state.readable[&state.newest()])?.as_ref().map(copied)
+            self.tree.get(&key, state.readable[&state.newest()].at)?.as_ref().map(copied)
         };
         self.write_run(&mut std::iter::once((&key, value.as_ref())))?;
         Ok(())
@@ -444,7 +461,7 @@ impl LsmTables {
     /// What is older than this may be merged away.
     fn watermark(&self) -> u64 {
         let state = self.state();
-        state.readable[&state.oldest()]
+        state.readable[&state.oldest()].at
     }
 
     /// Whether some file has nothing but rows of `id`: it can go without being read. The tree makes
@@ -460,7 +477,7 @@ impl LsmTables {
     /// The rows of a data id in the newest generation.
     fn rows_of(&self, id: u64) -> impl Iterator<Item: Guard> {
         let state = self.state();
-        self.tree.range::<Bytes, _>(span(id), state.readable[&state.newest()], None)
+        self.tree.range::<Bytes, _>(span(id), state.readable[&state.newest()].at, None)
     }
 
     /// Whether to rewrite all tables to be rid of the rows of the dead ids that are not gone.
@@ -487,8 +504,8 @@ impl LsmTables {
     fn give_up_old(&self) -> Result<(), Error> {
         let mut state = self.state.write().expect("no holder of this lock panics");
         // Asked for under the lock: outside, an ingestion could come and go in between.
-        state.caught_up(self.next.get());
-        let watermark = state.readable[&state.oldest()];
+        state.caught_up(self.next.get(), &self.tree);
+        let watermark = state.readable[&state.oldest()].at;
         // Readers take their version under the other side of this lock.
         self.tree.get_version_history_lock().maintenance(&self.path, watermark)
     }
@@ -513,6 +530,62 @@ impl LsmTables {
             gone = self.gone(dead)?;
         }
         Ok(Compacted { more, gone })
+    }
+
+    /// One piece of a [purge](super::purge), if one is due; whether there is more.
+    fn purge_locked(&self) -> Result<bool, Error> {
+        let census = self.census();
+        if self.is_short() || !lock(&self.purge).is_due(census) {
+            return Ok(false);
+        }
+        let more = match self.tree.disk_space() <= self.options.rewrite_bytes_max {
+            true => {
+                self.tree.major_compact(self.options.table_bytes, self.watermark()).map(|()| false)
+            }
+            // Pieces of a quarter of the usual size.
+            false => match self.reclaim_once(4 * self.options.table_bytes) {
+                Ok(false) => self.widen_last_level(),
+                stepped => stepped,
+            },
+        };
+        if !matches!(more, Ok(true)) {
+            lock(&self.purge).end(census);
+        }
+        let more = more?;
+        self.give_up_old().map(|()| more)
+    }
+
+    /// Makes the last level [wide enough](reclaim::missing_edge) for the next step; whether there is one.
+    fn widen_last_level(&self) -> Result<bool, Error> {
+        let Some(edge) = reclaim::missing_edge(&self.tree) else { return Ok(false) };
+        // The tombstone must be the only fresh run, since all of those are moved.
+        reclaim::merge_fresh(&self.tree, self.watermark())?;
+        let Ok(_nothing_else) = self.ingesting.try_lock() else { return Ok(true) };
+        if self.tree.l0_run_count() == 0 {
+            self.write_run(&mut std::iter::once((&edge, None)))?;
+            reclaim::move_fresh_to_last(&self.tree, self.watermark())?;
+        }
+        Ok(true)
+    }
+
+    fn census(&self) -> Census {
+        let (rows, tombstones) = reclaim::count(&self.tree);
+        let state = self.state();
+        Census { rows, tombstones, generations: (state.oldest(), state.newest()) }
+    }
+
+    /// Runs a merge, which is told the number of its first file, and cleans up if it fails.
+    fn merging<T>(&self, merge: impl FnOnce(u64) -> Result<T, Error>) -> Result<T, TablesError> {
+        let one = lock(&self.compacting);
+        let first = self.tree.next_table_id();
+        let merged = merge(first);
+        // A failed ingestion waits for this lock while it holds its own.
+        drop(one);
+        merged.map_err(|error| {
+            let _nothing_else = (lock(&self.ingesting), lock(&self.compacting));
+            self.sweep(first);
+            self.explain("merging tables", error)
+        })
     }
 
     fn dead_are(&self, dead: &BTreeSet<u64>) {
@@ -637,7 +710,7 @@ impl Tables for LsmTables {
         self.change(|state| {
             state.ingesting = false;
             if written.is_ok() {
-                state.readable.insert(generation, generation);
+                state.readable.insert(generation, Readable::new(generation, &self.tree));
             }
         });
         match written {
@@ -673,35 +746,26 @@ impl Tables for LsmTables {
         if range.is_empty() {
             return Ok(());
         }
-        let end = range.end.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rows = {
-            let (_guard, at) = self.readable(generation)?;
-            self.tree.range::<Bytes, _>((Bound::Included(range.start.clone()), end), at, None)
-        };
-        while let Some(row) = match direction {
-            Direction::Forward => rows.next(),
-            Direction::Backward => rows.next_back(),
-        } {
-            let (key, value) =
-                row.into_inner().map_err(|error| self.explain("reading a range", error))?;
-            if !visit(&key.into(), &value.into()) {
-                break;
-            }
+        let runs = Arc::clone(&self.readable(generation)?.0.readable[&generation].runs);
+        let passed = runs.scan(&range, direction, visit);
+        let passed = passed.map_err(|error| self.explain("reading a range", error))?;
+        if passed > 0 {
+            lock(&self.purge).add_passed(passed);
         }
         Ok(())
     }
 
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {
-        let one = lock(&self.compacting);
-        let first = self.tree.next_table_id();
-        let compacted = self.compact_locked(oldest, dead, first);
-        // A failed ingestion waits for this lock while it holds its own.
-        drop(one);
-        compacted.map_err(|error| {
-            let _nothing_else = (lock(&self.ingesting), lock(&self.compacting));
-            self.sweep(first);
-            self.explain("merging tables", error)
-        })
+        self.merging(|first| self.compact_locked(oldest, dead, first))
+    }
+
+    fn purge(&self) -> Result<bool, TablesError> {
+        self.merging(|_| self.purge_locked())
+    }
+
+    fn request_purge(&self) {
+        let newest = self.generation();
+        lock(&self.purge).request(newest);
     }
 
     fn lend(&self, bytes: u64) -> Result<u64, TablesError> {

@@ -19,8 +19,10 @@ mod full;
 mod garbage;
 mod lsm;
 mod model;
+mod purge;
 mod reclaim;
 mod reserve;
+mod runs;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;
@@ -45,9 +47,9 @@ pub fn data_id(key: &[u8]) -> Option<u64> {
 /// A sorted run: rows in strictly ascending order of their keys; `None` deletes the row.
 pub type Run<'r, 'a> = &'r mut (dyn Iterator<Item = (&'a Key, Option<&'a Bytes>)> + 'r);
 
-/// Takes a row, and returns whether it wants the next. The row may share its memory with a whole
-/// block, so whoever keeps it should copy it.
-pub type Visitor<'v> = &'v mut dyn FnMut(&Key, &Bytes) -> bool;
+/// Takes a row, or `None` for a tombstone that no compaction has removed yet, and returns whether it
+/// wants the next. The row may share its memory with a whole block, so whoever keeps it should copy it.
+pub type Visitor<'v> = &'v mut dyn FnMut(&Key, Option<&Bytes>) -> bool;
 
 /// The order in which a range is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,15 @@ pub enum Direction {
 }
 
 impl Direction {
+    /// The other one.
+    #[must_use]
+    pub fn reversed(self) -> Direction {
+        match self {
+            Direction::Forward => Direction::Backward,
+            Direction::Backward => Direction::Forward,
+        }
+    }
+
     /// Whether `one` is read before `other`.
     pub fn precedes(self, one: &[u8], other: &[u8]) -> bool {
         match self {
@@ -93,6 +104,8 @@ pub struct RangeSlice {
     pub rows: Vec<(Key, Bytes)>,
     /// All rows before this key are in; `None` if all of the range are.
     pub covered_until: Option<Key>,
+    /// The tombstones that were passed.
+    pub tombstones: u64,
 }
 
 /// What a compaction did.
@@ -216,6 +229,10 @@ pub trait Tables: Send + Sync {
     ) -> Result<RangeSlice, TablesError> {
         let (mut slice, mut bytes) = (RangeSlice::default(), 0);
         self.scan(range, Direction::Forward, generation, &mut |key, value| {
+            let Some(value) = value else {
+                slice.tombstones += 1;
+                return true;
+            };
             if slice.rows.len() >= limit.rows || bytes >= limit.bytes {
                 slice.covered_until = Some(Bytes::copy_from_slice(key));
                 return false;
@@ -230,6 +247,15 @@ pub trait Tables: Send + Sync {
     /// Does one piece of merging. Generations before `oldest` are read no more; rows of `dead` data
     /// ids are dropped where their file is rewritten.
     fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError>;
+
+    /// Does one piece of removing tombstones together with the rows that they delete, if that is
+    /// worth its cost. Call it when [`Tables::compact`] has nothing to do. Returns whether there is more.
+    fn purge(&self) -> Result<bool, TablesError> {
+        Ok(false)
+    }
+
+    /// Makes all tombstones worth a [purge](Tables::purge) once the next run is in.
+    fn request_purge(&self) {}
 
     /// Gives up to `bytes` of what is kept for a full disk back to it, for whatever is done next;
     /// how many these were. Until the reserve is whole again, merging does what frees most.

@@ -218,7 +218,10 @@ impl Tables for ModelTables {
         state.is_whole(|damaged| range.contains(damaged))?;
         let end = range.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
         let rows = state.rows.range::<[u8], _>((Bound::Included(&range.start[..]), end));
-        let mut rows = rows.filter_map(|(key, versions)| Some((key, at(versions, generation)?)));
+        let mut rows = rows.filter_map(|(key, versions)| {
+            let (_, value) = versions.iter().find(|(from, _)| *from <= generation)?;
+            Some((key, value.as_ref()))
+        });
         match direction {
             Direction::Forward => rows.all(|(key, value)| visit(key, value)),
             Direction::Backward => rows.rev().all(|(key, value)| visit(key, value)),

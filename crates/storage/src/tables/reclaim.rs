@@ -1,4 +1,5 @@
-//! Compaction on a full disk, which merges every tombstone with the rows that it deletes.
+//! Compaction that merges every tombstone with the rows that it deletes, in small pieces. A full disk
+//! needs it, and so does a [purge](super::purge) of large tables.
 //!
 //! Levels are there to make writes cheap: what is in one of them is merged with the next when the
 //! level has become too large, so deletes may rest above what they delete for good. On a full disk
@@ -26,7 +27,8 @@
 //! Each step takes something one level down, so there is an end.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
-use lsm_tree::compaction::{Leveled, MoveDown};
+use base::Key;
+use lsm_tree::compaction::{Leveled, MoveDown, PullDown};
 use lsm_tree::{AbstractTree, AnyTree, Error};
 use std::sync::Arc;
 
@@ -93,10 +95,13 @@ pub(super) fn must_be_cut(tree: &AnyTree) -> bool {
 
 /// Whether deletes are left that free nothing where they are, so that rewriting everything would.
 pub(super) fn is_worth_rewriting(tree: &AnyTree) -> bool {
-    let levels = levels(tree);
-    let (rows, deletes) =
-        levels.iter().fold((0, 0), |(rows, deletes), of| (rows + of.rows, deletes + of.deletes));
+    let (rows, deletes) = count(tree);
     deletes * 8 > rows
+}
+
+/// The rows of all files, and the deletes among them.
+pub(super) fn count(tree: &AnyTree) -> (u64, u64) {
+    levels(tree).iter().fold((0, 0), |(rows, deletes), of| (rows + of.rows, deletes + of.deletes))
 }
 
 /// Bytes of a table with which the highest level is not too large, so that what is fresh goes there.
@@ -121,6 +126,37 @@ pub(super) fn step(tree: &AnyTree, usual: u64, watermark: u64) -> Result<bool, E
             tree.compact(Arc::new(whole), watermark).map(|()| true)
         }
     }
+}
+
+/// A key that the last level lacks for the next [`step`]: one before or after all rows. With a
+/// tombstone there, which deletes nothing, that level encloses the table that could not be merged.
+pub(super) fn missing_edge(tree: &AnyTree) -> Option<Key> {
+    let version = tree.current_version();
+    let keys = |level: usize| {
+        let level = version.level(level).filter(|it| it.run_count() == 1)?;
+        Some(level.aggregate_key_range())
+    };
+    let (above, last) = (keys(ABOVE_LAST)?, keys(LAST)?);
+    match () {
+        () if above.min() < last.min() => Some(Key::from_static(&[0])),
+        () if above.max() > last.max() => Some(Key::from_static(&[u8::MAX; 9])),
+        () => None,
+    }
+}
+
+/// Merges the fresh runs into an empty level above all others, or else into the first.
+pub(super) fn merge_fresh(tree: &AnyTree, watermark: u64) -> Result<(), Error> {
+    let levels = levels(tree);
+    let empty = levels[1..].iter().take_while(|level| level.tables == 0).count();
+    match levels[0].tables {
+        0 => Ok(()),
+        _ => tree.compact(Arc::new(PullDown(0, empty.max(1) as u8)), watermark),
+    }
+}
+
+/// Moves the fresh run, which must overlap nothing there, into the last level.
+pub(super) fn move_fresh_to_last(tree: &AnyTree, watermark: u64) -> Result<(), Error> {
+    tree.compact(Arc::new(MoveDown(0, LAST as u8)), watermark)
 }
 
 /// Merges into tables of so many bytes, or of more if there is no merge of few enough of them.

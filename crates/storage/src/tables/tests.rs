@@ -83,8 +83,8 @@ pub(super) fn scan(
 /// The last `count` rows of a range, in descending order.
 fn last_rows(tables: &dyn Tables, range: &KeyRange, at: u64, count: usize) -> Vec<(Key, Bytes)> {
     let mut rows = Vec::new();
-    let mut visit = |key: &Key, value: &Bytes| {
-        rows.push((key.clone(), value.clone()));
+    let mut visit = |key: &Key, value: Option<&Bytes>| {
+        rows.extend(value.map(|value| (key.clone(), value.clone())));
         rows.len() < count
     };
     tables.scan(range, Direction::Backward, at, &mut visit).unwrap();
@@ -621,4 +621,86 @@ fn a_flush_does_not_wait_for_a_merge_that_runs_elsewhere() {
 
     upkeep.merged(merge.run(&tables, &|| now), now).unwrap();
     assert!(upkeep.take_merge(now).is_some(), "the later wish is not lost");
+}
+
+/// 4,000 rows of 1 KB in the last level.
+fn filled(scratch: &Scratch, rewrite_bytes_max: u64) -> LsmTables {
+    let options = LsmOptions { table_bytes: 256 << 10, rewrite_bytes_max, ..options() };
+    let tables = LsmTables::create(&scratch.0, LsmOptions { reserve_bytes: 0, ..options }).unwrap();
+    // Later runs reach beyond the earlier ones at both ends.
+    for first in [3, 4, 2, 5, 1, 6, 0, 7] {
+        change(&tables, (first..4_000).step_by(8), Some(Bytes::from(vec![1; 1_000])));
+    }
+    tables
+}
+
+/// Ingests a run, and lets the tables merge and purge until they rest.
+fn change(tables: &LsmTables, names: impl Iterator<Item = u64>, value: Option<Bytes>) {
+    let newest = ingest(tables, &names.map(|name| (key(1, 1_000 + name), value.clone())).collect());
+    let compact = || tables.compact(newest.clone().unwrap(), &BTreeSet::new()).unwrap().more;
+    assert!((0..1_000).any(|_| !compact() && !tables.purge().unwrap()), "merging never ends");
+}
+
+fn live_rows(tables: &LsmTables) -> (usize, u64) {
+    let all = RangeLimit { rows: usize::MAX, bytes: usize::MAX };
+    let slice = tables.range(&KeyRange::all(), tables.generation(), all).unwrap();
+    (slice.rows.len(), slice.tombstones)
+}
+
+#[test]
+fn deleted_rows_give_their_space_back_at_once_or_piece_by_piece() {
+    for rewrite_bytes_max in [1 << 30, 0] {
+        let scratch = Scratch::new();
+        let tables = filled(&scratch, rewrite_bytes_max);
+        let before = tables.stats().disk_bytes;
+        change(&tables, (0..4_000).filter(|name| name % 10 > 0), None);
+        let files = std::fs::read_dir(scratch.0.join("tables")).unwrap();
+        let after: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
+        assert!(after < before / 4, "{after} of {before} bytes with {rewrite_bytes_max}");
+        assert_eq!(live_rows(&tables).0, 400);
+        drop(tables);
+        assert_eq!(live_rows(&LsmTables::open(&scratch.0, options()).unwrap()).0, 400);
+    }
+}
+
+#[test]
+fn few_tombstones_are_purged_when_reads_keep_passing_them_or_on_request() {
+    let scratch = Scratch::new();
+    let tables = filled(&scratch, 1 << 30);
+    tables.request_purge();
+    change(&tables, 0..1, None);
+    assert_eq!(live_rows(&tables), (3_999, 0));
+    change(&tables, 1..101, None);
+    (0..50).for_each(|_| assert_eq!(live_rows(&tables), (3_899, 100)));
+    change(&tables, 0..0, None);
+    assert_eq!(live_rows(&tables), (3_899, 0));
+}
+
+#[test]
+fn no_piece_of_a_purge_changes_what_a_generation_has() {
+    let all = RangeLimit { rows: 50, bytes: usize::MAX };
+    for seed in 0..4 {
+        let (scratch, mut random) = (Scratch::new(), Random::new(seed));
+        let options = LsmOptions { rewrite_bytes_max: 0, reserve_bytes: 0, ..options() };
+        let tables = LsmTables::create(&scratch.0, options).unwrap();
+        let mut kept = vec![(0, Rows::new())];
+        for step in 0..40 {
+            let (run, mut rows) = (draw_run(&mut random, step), kept[kept.len() - 1].1.clone());
+            rows.extend(run.clone());
+            tables.request_purge();
+            kept.push((ingest(&tables, &run).unwrap(), rows));
+            kept.drain(..random.between(u64::from(step == 0), kept.len() as u64 - 1) as usize);
+            for _ in 0..random.below(6) {
+                _ = tables.compact(kept[0].0, &BTreeSet::new()).unwrap().more
+                    || tables.purge().unwrap();
+            }
+            for (generation, rows) in &kept {
+                let live =
+                    rows.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+                assert!(live.eq(scan(&tables, &KeyRange::all(), *generation, all)), "seed {seed}");
+                let found = tables.get(&Vec::from_iter(rows.keys().cloned()), *generation).unwrap();
+                assert!(found.iter().eq(rows.values()), "seed {seed}");
+            }
+        }
+    }
 }

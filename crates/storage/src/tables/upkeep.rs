@@ -4,6 +4,7 @@
 //! Whoever drives an [`Upkeep`] brings the time and lets it [work](Upkeep::work): a thread of the
 //! runtime, or the simulator. Writing a memtable out goes first, since memory waits for it. While the
 //! disk has room, the driver may [take a merge](Upkeep::take_merge) and run it on another thread.
+//! When no merge is needed, tombstones are [purged](Tables::purge), for a fifth of the time at most.
 //!
 //! # A full disk
 //!
@@ -46,6 +47,8 @@ const MERGE_RETRY: Duration = Duration::from_secs(30);
 const TEND_PAUSE: Duration = Duration::from_millis(20);
 /// On a full disk, the node's request to merge comes this soon after a flush.
 const MERGE_REQUEST_PAUSE: Duration = Duration::from_millis(100);
+/// After a piece of a purge, the next one waits so many times as long as it took.
+const PURGE_REST: u32 = 4;
 /// What a table takes besides its rows, at least.
 pub const TABLE_BYTES: u64 = 1 << 20;
 
@@ -94,6 +97,7 @@ enum Work {
 pub struct Merge {
     oldest: u64,
     dead: BTreeSet<u64>,
+    may_purge: bool,
 }
 
 /// What came of a [`Merge`].
@@ -102,14 +106,23 @@ pub struct Merged {
     merge: Merge,
     result: Result<Compacted, TablesError>,
     took: Duration,
+    /// If it came to the purge: whether there is more of that, and how long it took.
+    purged: Option<(bool, Duration)>,
 }
 
 impl Merge {
     /// Does it. The outcome is for [`Upkeep::merged`].
     pub fn run(self, tables: &dyn Tables, clock: &dyn Fn() -> Mono) -> Merged {
         let started = clock();
-        let result = tables.compact(self.oldest, &self.dead);
-        Merged { merge: self, result, took: Duration::from_nanos(clock().since(started)) }
+        let since = |start| Duration::from_nanos(clock().since(start));
+        let (mut result, mut purged) = (tables.compact(self.oldest, &self.dead), None);
+        if self.may_purge && result.as_ref().is_ok_and(|it| !it.more) {
+            let began = clock();
+            let more = tables.purge();
+            purged = Some((more == Ok(true), since(began)));
+            result = more.and(result);
+        }
+        Merged { merge: self, result, took: since(started), purged }
     }
 }
 
@@ -132,6 +145,7 @@ pub struct Upkeep {
     /// Not to be tried again before.
     flush_at: Mono,
     merge_at: Mono,
+    purge_at: Mono,
     tend_at: Mono,
     /// Until then the disk is for others.
     rest_until: Mono,
@@ -156,6 +170,7 @@ impl Upkeep {
             full: false,
             flush_at: now,
             merge_at: now,
+            purge_at: now,
             tend_at: now,
             rest_until: now,
             stuck: false,
@@ -170,7 +185,7 @@ impl Upkeep {
 
     /// Tables may be merged: generations before `oldest` are read no more, rows of `dead` ids never.
     pub fn compact(&mut self, oldest: u64, dead: BTreeSet<u64>) {
-        self.compact = Some(Merge { oldest, dead });
+        self.compact = Some(Merge { oldest, dead, may_purge: false });
         self.stuck = false;
         self.merge_at = self.merge_at.min(self.rest_until);
     }
@@ -181,13 +196,13 @@ impl Upkeep {
         let may = !self.is_merging && !self.full && self.log_needs == 0 && self.merge_at <= now;
         let merge = self.compact.take_if(|_| may)?;
         self.is_merging = true;
-        Some(merge)
+        Some(Merge { may_purge: self.purge_at <= now, ..merge })
     }
 
     /// A merge has ended. One that did not fit is no reason to refuse writes: it is left until the
     /// next flush asks again. On a full disk, what merges take of the disk's time is bounded.
     pub fn merged(&mut self, merged: Merged, now: Mono) -> Result<(), TablesError> {
-        let Merged { merge, result, took } = merged;
+        let Merged { merge, result, took, purged } = merged;
         let fits = result != Err(TablesError::Full);
         self.done.push(Done::Merged { fits, took });
         (self.is_merging, self.stuck) = (false, !fits && self.compact.is_none());
@@ -196,7 +211,14 @@ impl Upkeep {
             Err(TablesError::Full) => self.full,
             Err(error) => return Err(error),
         };
-        self.compact = self.compact.take().or(again.then_some(merge));
+        if let Some((_, took)) = purged {
+            self.purge_at = now + took * PURGE_REST;
+        }
+        let awaits_purge = fits && !self.full && !again && purged.is_none_or(|(more, _)| more);
+        if awaits_purge && self.compact.is_none() {
+            self.merge_at = self.purge_at;
+        }
+        self.compact = self.compact.take().or((again || awaits_purge).then_some(merge));
         if self.full {
             self.rest_until = now + took.max(MERGE_PAUSE);
             self.merge_at = if self.stuck { now + MERGE_RETRY } else { self.rest_until };
@@ -319,7 +341,8 @@ impl AtWork<'_> {
         if self.upkeep.full {
             self.lend(u64::MAX)?;
         }
-        let merged = merge.run(self.tables, self.clock);
+        let may_purge = !self.upkeep.full && self.upkeep.purge_at <= self.now();
+        let merged = Merge { may_purge, ..merge }.run(self.tables, self.clock);
         self.upkeep.merged(merged, self.now())
     }
 

@@ -76,6 +76,7 @@ impl Engine {
         let delivery = Delivery::start(&store, &context.peers(), context.metrics());
         let users = Users::new(context);
         spread::serve(&users);
+        crate::purge::serve(context);
         Arc::new(Engine {
             topic_tables: Tables::new(delivery),
             context: context.clone(),

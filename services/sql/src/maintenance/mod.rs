@@ -1,5 +1,6 @@
-//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. CHECK compares every index with the rows, and
-//! ANALYZE samples the rows for the planner. The others have no work to do.
+//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. CHECK compares every index with the rows, ANALYZE
+//! samples the rows for the planner, and OPTIMIZE has the space of deleted rows freed. REPAIR has no
+//! work to do.
 
 mod histograms;
 
@@ -73,6 +74,9 @@ pub async fn run(
                 text.into(),
             ]);
         }
+    }
+    if *maintenance == Maintenance::Optimize {
+        crate::purge::request(&session.engine.context).await;
     }
     listing.send(session, sink).await
 }

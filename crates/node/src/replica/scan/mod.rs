@@ -19,6 +19,7 @@ mod range;
 mod value;
 mod views;
 
+use super::sweeper::{Search, SearchKind};
 use crate::core::descriptor::{Descriptor, engine_key};
 use crate::core::effect::Fetch;
 use crate::core::range_read::Walked;
@@ -37,8 +38,8 @@ use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
 use state::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
 use state::{Loader, Machine, RowKey, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use storage::engine::{Limit, Lookup, ViewId};
-use storage::tables::DATA_ID_BYTES;
+use storage::engine::{Limit, Lookup, Passed, ViewId};
+use storage::tables::{DATA_ID_BYTES, Direction, RangeSlice};
 use value::Value;
 use views::Views;
 pub(crate) use views::new_name;
@@ -75,14 +76,13 @@ struct Scan {
     /// A question to the tables is under way.
     waits: bool,
     /// What they answered, not merged yet.
-    arrived: Option<Arrived>,
+    arrived: Option<RangeSlice>,
+    /// The engine's keys for which they were asked.
+    asked: KeyRange,
     /// When its client stops waiting.
     deadline: Option<Mono>,
     purpose: Purpose,
 }
-
-/// Rows in order, and where they end: everything before that key is covered.
-type Arrived = (Vec<(Bytes, Bytes)>, Option<Bytes>);
 
 /// A client's read of many keys: piece by piece, all of one view.
 #[derive(Debug)]
@@ -125,7 +125,9 @@ enum Purpose {
     },
     Sweep {
         shard: ShardId,
-        found: Vec<(Space, Bytes)>,
+        kind: SearchKind,
+        rows_max: usize,
+        found: Vec<Bytes>,
     },
     Snapshot {
         shard: ShardId,
@@ -172,8 +174,8 @@ pub(crate) enum Found {
     List(ShardId, Box<Listing>),
     /// A postponed scan, and whether a key has expired since the last applied entry.
     Expired(Box<Postponed>, bool),
-    /// Rows that are due.
-    Sweep { shard: ShardId, found: Vec<(Space, Bytes)> },
+    /// The keys that a sweeper has searched for.
+    Sweep { shard: ShardId, kind: SearchKind, found: Vec<Bytes> },
     /// Rows of a snapshot; the scan pauses until [`Scans::resume`]. The last has `last` set.
     Snapshot {
         shard: ShardId,
@@ -198,8 +200,16 @@ impl Scans {
     fn start(&mut self, view: ViewId, left: Vec<(Space, u64, KeyRange)>, purpose: Purpose) -> u64 {
         self.next += 1;
         let (left, slice_rows) = (left.into(), SLICE_ROWS);
-        let scan =
-            Scan { view, left, slice_rows, waits: false, arrived: None, deadline: None, purpose };
+        let scan = Scan {
+            view,
+            left,
+            slice_rows,
+            waits: false,
+            arrived: None,
+            asked: KeyRange::all(),
+            deadline: None,
+            purpose,
+        };
         self.scans.insert(self.next, scan);
         self.ready.push_back(self.next);
         self.next
@@ -381,18 +391,11 @@ impl Scans {
         None
     }
 
-    /// Looks for rows that are due.
-    pub fn sweep(
-        &mut self,
-        core: &mut Core,
-        descriptor: &Descriptor,
-        spans: Vec<(Space, KeyRange)>,
-    ) {
-        let left = placed(descriptor, spans);
-        if !left.is_empty() {
-            let purpose = Purpose::Sweep { shard: descriptor.shard, found: Vec::new() };
-            self.start(core.engine.open_view(), left, purpose);
-        }
+    /// Looks for rows that are due or stale.
+    pub fn sweep(&mut self, core: &mut Core, descriptor: &Descriptor, search: Search) {
+        let Search { kind, spans, rows_max } = search;
+        let purpose = Purpose::Sweep { shard: descriptor.shard, kind, rows_max, found: Vec::new() };
+        self.start(core.engine.open_view(), placed(descriptor, spans), purpose);
     }
 
     /// Reads a replica's rows for a snapshot, as of what is applied now.
@@ -440,19 +443,13 @@ impl Scans {
     }
 
     /// The tables answered a scan's question.
-    pub fn sliced(
-        &mut self,
-        core: &mut Core,
-        id: u64,
-        rows: Vec<(Bytes, Bytes)>,
-        until: Option<Bytes>,
-    ) {
+    pub fn sliced(&mut self, core: &mut Core, id: u64, slice: RangeSlice) {
         if let Some(view) = self.asked.remove(&id) {
             core.engine.close_view(view);
         }
         if let Some(scan) = self.scans.get_mut(&id) {
             scan.waits = false;
-            scan.arrived = Some((rows, until));
+            scan.arrived = Some(slice);
             self.ready.push_back(id);
         }
     }
@@ -467,7 +464,7 @@ impl Scans {
             Some(Purpose::Value(value)) => value.learn(rows),
             _ => {}
         }
-        self.sliced(core, id, Vec::new(), None);
+        self.sliced(core, id, RangeSlice::default());
     }
 
     /// A fetch thread has read a slice of a range.
@@ -475,7 +472,7 @@ impl Scans {
         if let Some(Scan { purpose: Purpose::Range(ranging), .. }) = self.scans.get_mut(&id) {
             ranging.learn(walked);
         }
-        self.sliced(core, id, Vec::new(), None);
+        self.sliced(core, id, RangeSlice::default());
     }
 
     /// Lets the scans go on, one slice each in turn, for about `budget` rows.
@@ -564,10 +561,16 @@ impl Scan {
             return (visited, next);
         }
         let Some((space, data, range)) = self.left.front().cloned() else { return (0, Next::Over) };
-        let full = engine_range(data, &range);
-        let (rows, until) = match self.arrived.take() {
+        if self.arrived.is_none() {
+            self.asked = engine_range(data, &range);
+            core.engine.skip_gap(self.view, &mut self.asked, Direction::Forward);
+        }
+        let full = self.asked.clone();
+        let below = match self.arrived.take() {
             Some(arrived) => arrived,
-            None if core.engine.view_generation(self.view) == 0 => (Vec::new(), None),
+            None if core.engine.view_generation(self.view) == 0 || full.is_empty() => {
+                RangeSlice::default()
+            }
             None => {
                 let fetch = Fetch::Range {
                     generation: core.engine.view_generation(self.view),
@@ -582,8 +585,13 @@ impl Scan {
         };
         let limit = Limit::new(self.slice_rows, SLICE_BYTES);
         self.slice_rows = (self.slice_rows * 4).min(SLICE_ROWS);
-        let slice = core.engine.merge(self.view, &full, rows, until, limit);
-        let visited = slice.rows.len();
+        let slice = core.engine.merge(self.view, &full, below.rows, below.covered_until, limit);
+        let visited = slice.rows.len() + slice.tombstones as usize;
+        let first =
+            slice.rows.first().map(|(key, _)| key).or(slice.next.as_ref()).or(full.end.as_ref());
+        let tombstones = below.tombstones + slice.tombstones;
+        let passed = Passed::leading(tombstones, &full.start, first.map(|key| &key[..]));
+        core.engine.note_passed(self.view, passed);
         let strip = |key: Bytes| key.slice(DATA_ID_BYTES..);
         let until = slice.next.map(strip);
         let rows = slice.rows.into_iter().map(|(key, row)| (strip(key), row));
@@ -647,9 +655,9 @@ impl Scan {
                     self.left.clear();
                 }
             }
-            Purpose::Sweep { found, .. } => {
-                found.extend(rows.map(|(key, _)| (space, key)));
-                if found.len() >= state::SWEEP_ROWS_MAX {
+            Purpose::Sweep { found, rows_max, .. } => {
+                found.extend(rows.map(|(key, _)| key));
+                if found.len() >= *rows_max {
                     self.left.clear();
                 }
             }
@@ -748,7 +756,9 @@ impl Purpose {
             }
             Purpose::List(shard, listing) => out.push(Found::List(shard, listing)),
             Purpose::Expired(scan, has_expired) => out.push(Found::Expired(scan, has_expired)),
-            Purpose::Sweep { shard, found } => out.push(Found::Sweep { shard, found }),
+            Purpose::Sweep { shard, kind, found, .. } => {
+                out.push(Found::Sweep { shard, kind, found })
+            }
             Purpose::Snapshot { shard, to } => {
                 let rows = Vec::new();
                 out.push(Found::Snapshot { shard, to, scan: id, rows, last: true });

@@ -8,7 +8,7 @@ use crate::core::effect::Fetch;
 use crate::core::range_read::{RangeRead, Walked};
 use crate::core::{Core, FetchPurpose, Origin};
 use state::kv::{Progress, Walker};
-use storage::engine::{Limit, ViewId};
+use storage::engine::{Limit, Passed, ViewId};
 use storage::tables::Direction;
 
 /// Rows of a slice at most. A fetch thread reads them in about a millisecond.
@@ -32,7 +32,7 @@ impl Ranging {
     /// A read of `count` keys.
     pub fn new(origin: Origin, data: u64, walker: Walker, count: u64) -> Ranging {
         let slice_rows = count.clamp(1, SLICE_ROWS_MAX as u64) as usize;
-        let walked = Some(Walked { walker, progress: Progress::More });
+        let walked = Some(Walked { walker, progress: Progress::More, passed: Passed::default() });
         Ranging { origin, data, slice_rows, walked }
     }
 
@@ -48,7 +48,9 @@ impl Ranging {
         view: ViewId,
         out: &mut Vec<Found>,
     ) -> (usize, Next) {
-        let Walked { walker, progress } = self.walked.take().expect("a ready scan has its walk");
+        let Walked { walker, progress, passed } =
+            self.walked.take().expect("a ready scan has its walk");
+        core.engine.note_passed(view, passed);
         if let Progress::Finished(reply) = progress {
             out.push(Found::Walk { origin: self.origin, more: false, reply });
             return (0, Next::Over);

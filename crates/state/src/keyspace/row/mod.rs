@@ -18,8 +18,9 @@
 //! in space 1.
 //!
 //! A key is *live* until the shard's time reaches its expiry. After that it counts as absent, but takes
-//! space until the sweep (`machine/sweep.rs`) finds it in the expiry index. That index has a row for every
-//! expiry that a key was ever given, so a row there may be stale: it only says when to check the key.
+//! space until the sweep (`machine/sweep.rs`) finds it in the expiry index. That index gets a row for every
+//! expiry that a key is given, so a row there may be stale until it is pruned (`redis/prune.rs`): it only
+//! says when to check the key.
 //!
 //! A collection that is too large for its row has pages. Deleting it writes *page tombstones* for its two
 //! root pages, and the sweep deletes the trees below them bit by bit. `SET` does not read what it
@@ -336,6 +337,17 @@ pub(crate) fn of_orphan_check(look: &Bytes) -> Result<(u64, Bucket, ValueId, Key
 
 pub(crate) fn big_endian(reader: &mut Reader) -> Result<u64, DecodeError> {
     Ok(reader.u64()?.swap_bytes())
+}
+
+/// The rows of the expiry index whose time lies after `now`.
+pub fn expiring_after(now: Stamp) -> (Space, KeyRange) {
+    let (space, due) = expiring_between(now, now);
+    (space, KeyRange { start: due.start, ..KeyRange::of_prefix(&[TAG_EXPIRY]) })
+}
+
+/// The time of a key in the shard's own space, if it is a row of the expiry index.
+pub fn expiry_of(index: &[u8]) -> Option<u64> {
+    index.strip_prefix(&[TAG_EXPIRY])?.first_chunk().map(|time| u64::from_be_bytes(*time))
 }
 
 /// The rows of the expiry index whose time lies after `applied`, and not after `now`.
