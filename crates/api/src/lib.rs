@@ -326,12 +326,12 @@ pub struct Status {
     pub damaged_segments: u64,
     /// How long the oldest expired key has waited for its deletion, in the shards that it leads.
     pub expiry_lag_ms: u64,
-    /// Tombstones that its range reads have passed since it started.
-    pub tombstones_passed: u64,
+    /// Rows that its range reads have visited since it started, deleted ones too.
+    pub rows_visited: u64,
     /// Requests waiting.
     pub requests_waiting: u64,
-    /// Bytes in memtables, row cache and journals of collections; clients are told what the whole
-    /// process takes, where the system knows that.
+    /// Bytes in memtables, row cache, journals of collections and histories for watchers; clients
+    /// are told what the whole process takes, where the system knows that.
     pub memory_bytes: u64,
     /// Bytes in memtables that are in no table yet.
     pub unflushed_bytes: u64,

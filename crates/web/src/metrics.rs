@@ -358,9 +358,11 @@ impl Page {
         );
         let lag = seconds(status.expiry_lag_ms.saturating_mul(1_000_000));
         Page::sample(self.family(name, "gauge", help), name, &labels, lag);
-        let (name, help) =
-            ("underpin_tombstones_passed_total", "Deleted rows that range reads had to pass.");
-        Page::sample(self.family(name, "counter", help), name, &labels, status.tombstones_passed);
+        let (name, help) = (
+            "underpin_rows_visited_total",
+            "Rows that range reads have visited, deleted ones too.",
+        );
+        Page::sample(self.family(name, "counter", help), name, &labels, status.rows_visited);
         self.gauge(
             "underpin_requests_waiting",
             "Requests waiting in the node.",
@@ -369,7 +371,7 @@ impl Page {
         );
         self.gauge(
             "underpin_memory_rows_bytes",
-            "Bytes in memtables, row cache and journals of collections.",
+            "Bytes in memtables, row cache, journals of collections and histories for watchers.",
             &labels,
             status.memory_bytes,
         );

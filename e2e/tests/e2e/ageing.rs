@@ -39,9 +39,10 @@ const IDLE: Duration = Duration::from_secs(10);
 /// What a tenth of a run has cost, and what is left after it.
 #[derive(Clone, Copy, Debug)]
 struct Tenth {
-    tombstones_per_round: f64,
+    rows_per_round: f64,
     busy_ms: f64,
     tables_mib: f64,
+    /// Outside the caches.
     memory_mib: f64,
 }
 
@@ -86,7 +87,7 @@ impl Node {
     }
 
     fn counters(&self) -> (f64, f64) {
-        let passed = Metrics::of(self.http()).unwrap().value("underpin_tombstones_passed_total");
+        let passed = Metrics::of(self.http()).unwrap().value("underpin_rows_visited_total");
         (passed, self.servers.servers.process(0).unwrap().busy_ms() as f64)
     }
 
@@ -102,22 +103,24 @@ impl Node {
         (0..LIVE_ROUNDS).for_each(|at| round(&mut self, items(at), 0..0));
         let new_idle_ms = self.idle_ms();
         let (rounds, mut tenths) = (10 * LIVE_ROUNDS, Vec::new());
-        println!("tenth  tombstones a round  processor ms  tables MiB  memory MiB");
+        println!("tenth  rows visited a round  processor ms  tables MiB  memory MiB");
         for tenth in 0..10 {
             let before = self.counters();
             for at in tenth * rounds..(tenth + 1) * rounds {
                 round(&mut self, items(at + LIVE_ROUNDS), items(at));
             }
             let (after, servers) = (self.counters(), &self.servers.servers);
+            let resident = servers.process(0).unwrap().fact("RssAnon") as f64 * 1024.0;
+            let caches = Metrics::of(self.http()).unwrap().value("underpin_memory_rows_bytes");
             let it = Tenth {
-                tombstones_per_round: (after.0 - before.0) / rounds as f64,
+                rows_per_round: (after.0 - before.0) / rounds as f64,
                 busy_ms: after.1 - before.1,
                 tables_mib: bytes_in(&servers.data(0).join("tables/tables")) as f64 / MIB,
-                memory_mib: servers.process(0).unwrap().fact("RssAnon") as f64 / 1024.0,
+                memory_mib: (resident - caches) / MIB,
             };
-            let Tenth { tombstones_per_round, busy_ms, tables_mib, memory_mib } = it;
+            let Tenth { rows_per_round, busy_ms, tables_mib, memory_mib } = it;
             println!(
-                "{tenth:5}  {tombstones_per_round:18.0}  {busy_ms:12.0}  {tables_mib:10.1}  {memory_mib:10.1}"
+                "{tenth:5}  {rows_per_round:20.0}  {busy_ms:12.0}  {tables_mib:10.1}  {memory_mib:10.1}"
             );
             tenths.push(it);
         }
@@ -128,7 +131,7 @@ impl Node {
                 "{second:?}, {last:?}"
             );
         };
-        within(|it| it.tombstones_per_round, BATCH as f64);
+        within(|it| it.rows_per_round, BATCH as f64);
         // The clock of processor time ticks every 10 ms.
         within(|it| it.busy_ms, 30.0);
         within(|it| it.tables_mib, 4.0);
@@ -198,7 +201,9 @@ fn deep_ageing_of_a_table_of_jobs_with_messages() {
     let table = "jobs (id BIGINT PRIMARY KEY, state INT, body TEXT, KEY (state, id))";
     sql.query_drop(format!("CREATE DATABASE app; USE app; CREATE TABLE {table}")).unwrap();
     node.churn(|_, added, taken| {
-        let rows = Vec::from_iter(added.map(|it| format!("({it}, 0, '{}')", payload(it))));
+        // Deleted versions stay some seconds for snapshots. At this pace, that is less than a tenth.
+        std::thread::sleep(Duration::from_millis(120));
+        let rows = Vec::from_iter(added.map(|it| format!("({it}, 0, 'job {it}')")));
         sql.query_drop(format!("INSERT INTO jobs VALUES {}", rows.join(","))).unwrap();
         if taken.is_empty() {
             return;

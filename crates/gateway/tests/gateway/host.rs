@@ -392,7 +392,7 @@ impl Host {
             damaged_segments: 0,
             cluster_version: Some(base::ClusterVersion::LATEST),
             expiry_lag_ms: 0,
-            tombstones_passed: 0,
+            rows_visited: 0,
             requests_waiting: 0,
             memory_bytes: 1024,
             unflushed_bytes: 512,

@@ -38,10 +38,11 @@ impl Node {
                 let led = self.store.replicas.values().filter(|replica| replica.leads());
                 led.map(|replica| replica.data.sweeper.lag_ms).max().unwrap_or(0)
             },
-            tombstones_passed: self.core.engine.stats().tombstones_passed,
+            rows_visited: self.core.engine.stats().rows_visited,
             requests_waiting: self.router.clients.waiting() as u64,
-            memory_bytes: (self.core.engine.memory_bytes() + self.core.collections.journal_bytes())
-                as u64,
+            memory_bytes: (self.core.engine.memory_bytes()
+                + self.core.collections.journal_bytes()
+                + self.store.history_bytes()) as u64,
             unflushed_bytes: self.core.engine.unflushed_bytes() as u64,
             memtables_full: self.core.memtables_full(),
             ids: self.tasks.ids.counts,

@@ -57,6 +57,10 @@ pub(super) struct History {
 }
 
 impl History {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// A replica that has applied everything up to `applied` begins to remember.
     pub fn from(applied: Stamp) -> History {
         History { forgotten: applied, ..History::default() }

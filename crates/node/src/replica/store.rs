@@ -305,6 +305,11 @@ impl Store {
         self.sender.tick(core, &mut self.scans);
     }
 
+    /// Bytes of the changes that all replicas remember for watchers.
+    pub fn history_bytes(&self) -> usize {
+        self.replicas.values().map(|replica| replica.data.history.bytes()).sum()
+    }
+
     /// Trims the histories of idle shards too, since their shares shrink as the node gains shards.
     pub fn trim_histories(&mut self, core: &Core, round: &BTreeSet<ShardId>) {
         for id in round {

@@ -63,11 +63,11 @@ fn expiry_does_not_wait_for_the_next_round_and_then_rests() {
     cluster.run_until(cluster.now + 5_600 * MILLISECOND);
     assert!(rows(cluster) <= empty + 2, "20,000 keys go within two rounds");
     cluster.run_until(cluster.now + SECOND);
-    let (ranges, passed) = (cluster.ranges, cluster.status(NODE).tombstones_passed);
+    let (ranges, passed) = (cluster.ranges, cluster.status(NODE).rows_visited);
     cluster.run_until(cluster.now + 20 * SECOND);
     let status = cluster.status(NODE);
     assert!(cluster.ranges - ranges < 80, "{} reads in 80 rounds", cluster.ranges - ranges);
-    assert!(status.tombstones_passed - passed < 100 && status.expiry_lag_ms == 0, "{status:?}");
+    assert!(status.rows_visited - passed < 100 && status.expiry_lag_ms == 0, "{status:?}");
 
     set_all(cluster, 0..1, 100);
     cluster.run_until(cluster.now + 600 * MILLISECOND);
@@ -89,10 +89,10 @@ fn the_head_of_a_queue_is_found_without_passing_what_was_deleted() {
             Walk::Range { range, count: 1, values: false, matching, goes_on: false, kind: None };
         let first = format!("{:?}", cluster.call(1, Call::Walk(WalkRequest { bucket, walk })));
         assert!(first.contains(&format!("{:08}", (round + 1).max(5) * 20)), "{first}");
-        passed.push(cluster.status(NODE).tombstones_passed);
+        passed.push(cluster.status(NODE).rows_visited);
     }
     let (second, last) = (passed[99] - passed[49], passed[499] - passed[449]);
-    assert!(last <= 2 * second, "{second} tombstones in the second tenth, {last} in the last");
+    assert!(last <= 2 * second, "{second} rows in the second tenth, {last} in the last");
 }
 
 #[test]

@@ -240,8 +240,8 @@ pub struct EngineStats {
     pub cache_hits: u64,
     /// Lookups of the latest version so far that had to ask elsewhere.
     pub cache_misses: u64,
-    /// Tombstones that range reads have passed so far.
-    pub tombstones_passed: u64,
+    /// Rows that range reads have visited so far, deleted ones too.
+    pub rows_visited: u64,
     /// Deletions that were written into the memtable that takes writes.
     pub active_deletions: usize,
 }
@@ -270,7 +270,7 @@ pub struct Engine {
     cache_hits: u64,
     cache_misses: u64,
     gaps: Gaps,
-    tombstones_passed: u64,
+    rows_visited: u64,
 }
 
 impl Engine {
@@ -295,7 +295,7 @@ impl Engine {
             cache_hits: 0,
             cache_misses: 0,
             gaps: Gaps::default(),
-            tombstones_passed: 0,
+            rows_visited: 0,
         }
     }
 
@@ -590,9 +590,9 @@ impl Engine {
         self.gaps.skip(range, direction, self.view(view).seq);
     }
 
-    /// Learns which tombstones a read of `view` has passed.
+    /// Learns what a read of `view` has passed.
     pub fn note_passed(&mut self, view: ViewId, passed: Passed) {
-        self.tombstones_passed += passed.tombstones;
+        self.rows_visited += passed.rows + passed.tombstones;
         let seq = self.view(view).seq;
         // What was written since the view began must still be at hand.
         if seq < self.seq && (self.active.is_empty() || self.active.first_seq > seq + 1) {
@@ -637,7 +637,7 @@ impl Engine {
             fetches: self.fetches.len(),
             cache_hits: self.cache_hits,
             cache_misses: self.cache_misses,
-            tombstones_passed: self.tombstones_passed,
+            rows_visited: self.rows_visited,
             active_deletions: self.active.deletions,
         }
     }

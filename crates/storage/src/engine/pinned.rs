@@ -72,23 +72,26 @@ fn up_to(range: KeyRange, boundary: Option<Key>, direction: Direction) -> KeyRan
     }
 }
 
-/// The tombstones that a read has passed, for [`Engine::note_passed`].
+/// What a read has passed, for [`Engine::note_passed`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Passed {
-    /// How many they were.
+    /// Rows that it has taken.
+    pub rows: u64,
+    /// Tombstones.
     pub tombstones: u64,
-    /// Where many of them lay together.
+    /// Where many of those lay together.
     pub gaps: Vec<Gap>,
 }
 
 impl Passed {
-    /// Those of a forward read from `start`, which has seen no row before `end`.
+    /// The tombstones of a forward read from `start`, which has seen no row before `end`.
     pub fn leading(tombstones: u64, start: &[u8], end: Option<&[u8]>) -> Passed {
         let gap = |end| {
             let (start, end) = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
             Gap { start, end, tombstones, direction: Direction::Forward }
         };
         Passed {
+            rows: 0,
             tombstones,
             gaps: Vec::from_iter(end.filter(|_| tombstones >= LEADING_MIN).map(gap)),
         }
@@ -210,6 +213,7 @@ impl Run {
             self.keep(direction.boundary_before(key), direction);
         }
         (self.after, self.tombstones) = (Some(key.clone()), 0);
+        self.passed.rows += 1;
     }
 
     /// Reports the run as a gap that reaches to this boundary.

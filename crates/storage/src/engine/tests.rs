@@ -477,8 +477,8 @@ fn a_queue_passes_each_tombstone_a_few_times_also_behind_a_row_that_stays() {
             assert_eq!(queue.read((view, direction), 2, |_| ()), queue.first(direction, 2));
             queue.engine.close_view(view);
         }
-        let passed = queue.engine.stats().tombstones_passed;
-        assert!(passed < 40 * jobs, "{passed} tombstones, {direction:?}, {stuck} stuck");
+        let passed = queue.engine.stats().rows_visited;
+        assert!(passed < 40 * jobs, "{passed} rows, {direction:?}, {stuck} stuck");
     }
 }
 

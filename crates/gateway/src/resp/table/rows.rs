@@ -208,7 +208,7 @@ pub const ROWS: &[Spec] = &[
     row(Underpin, "underpin.copy", 3, READ, NO_KEYS, "0.1.0", Call(C::SnapshotOneBucket), "Returns a page of a snapshot of one database."),
     row(Underpin, "underpin.guard", -2, QUIET | FAST, NO_KEYS, "0.2.0", Flow(F::Guard), "Makes a transaction conditional on all keys with a prefix."),
     row(Underpin, "underpin.moment", -2, ADMIN, NO_KEYS, "0.2.0", Call(C::SnapshotAllBuckets), "Reads a consistent snapshot of all databases and sharded buckets."),
-    row(Underpin, "underpin.node", -3, ADMIN, NO_KEYS, "0.2.0", Call(C::MembersNode), "Adds, drains or removes a node."),
+    row(Underpin, "underpin.node", -2, ADMIN, NO_KEYS, "0.2.0", Call(C::MembersNode), "Adds, drains or removes a node, or finalizes an upgrade."),
     row(Underpin, "underpin.once", -4, WRITE, NO_KEYS, "0.1.0", Flow(F::Once), "Executes a command once per session and number."),
     row(Underpin, "underpin.quorum", 3, ANYTIME | FAST | CONNECTION, NO_KEYS, "0.2.0", Local(L::Quorum), "Sets this connection's read and write quorums in leaderless buckets."),
     row(Underpin, "underpin.range", -3, READ, NO_KEYS, "0.3.0", Call(C::Range), "Returns a range of keys of an ordered bucket."),

@@ -591,7 +591,7 @@ impl Scan {
             slice.rows.first().map(|(key, _)| key).or(slice.next.as_ref()).or(full.end.as_ref());
         let tombstones = below.tombstones + slice.tombstones;
         let passed = Passed::leading(tombstones, &full.start, first.map(|key| &key[..]));
-        core.engine.note_passed(self.view, passed);
+        core.engine.note_passed(self.view, Passed { rows: slice.rows.len() as u64, ..passed });
         let strip = |key: Bytes| key.slice(DATA_ID_BYTES..);
         let until = slice.next.map(strip);
         let rows = slice.rows.into_iter().map(|(key, row)| (strip(key), row));
