@@ -18,6 +18,7 @@ use std::sync::{Arc, OnceLock};
 use wire::visitor::AnonymousAccess;
 
 /// The access key of `default` in `underpin dev`, for as long as that user needs no password.
+/// If `dev` was started with a password, that is the key's secret.
 pub const DEV_KEY: (&str, &str) = ("underpin", "underpin-secret");
 
 /// Begins the rules by which a user of SQL chooses among the roles that it has.
@@ -163,9 +164,12 @@ impl Shared {
     fn access_key(&self, id: String) -> Option<AccessKey> {
         let mut accounts = self.accounts.locked();
         let (user, secret) = accounts.access_key(&id).or_else(|| {
-            let open =
-                self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
-            Some((accounts.user(DEFAULT).filter(|_| open)?, DEV_KEY.1.to_owned()))
+            let user = accounts.user(DEFAULT).filter(|it| self.dev && id == DEV_KEY.0 && it.on)?;
+            let secret = match &self.access.password {
+                Some(password) => str::from_utf8(password).ok()?,
+                None => accounts.is_open(DEFAULT, AnonymousAccess::Usual).then_some(DEV_KEY.1)?,
+            };
+            Some((user, secret.to_owned()))
         })?;
         Some(AccessKey { id, secret, user: user.name.clone(), incarnation: user.incarnation })
     }

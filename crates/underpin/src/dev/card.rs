@@ -1,6 +1,7 @@
 //! The card that `dev` prints once the cluster is ready: what runs where, and one command to copy
 //! for each address.
 
+use super::listen::Listen;
 use serde_json::{Value, json};
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -18,8 +19,8 @@ pub struct Card {
     pub data: PathBuf,
     /// Whether it stays after the end.
     pub kept: bool,
-    /// Whether clients need a password.
-    pub password: bool,
+    /// Who can reach it, and with which password.
+    pub listen: Listen,
     /// Ports that are not the usual ones, and why.
     pub notes: Vec<String>,
     /// The leader and its term.
@@ -28,8 +29,8 @@ pub struct Card {
     pub keys: bool,
 }
 
-/// Where a node is reached.
-#[derive(Clone, Debug)]
+/// Where this machine reaches a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addresses {
     /// The node.
     pub node: u64,
@@ -41,6 +42,16 @@ pub struct Addresses {
     pub http: SocketAddr,
     /// By the clients of services.
     pub services: Vec<(kit::Listener, SocketAddr)>,
+}
+
+impl Addresses {
+    /// The address of the listener with this name.
+    pub fn of(&self, name: &str) -> SocketAddr {
+        let built_in = [("resp", self.resp), ("zookeeper", self.zookeeper), ("http", self.http)];
+        let services = self.services.iter().map(|(listener, at)| (listener.name, *at));
+        let found = services.chain(built_in).find(|(listener, _)| *listener == name);
+        found.unwrap_or_else(|| panic!("no listener is called {name}")).1
+    }
 }
 
 /// What each key does.
@@ -83,49 +94,75 @@ impl Card {
                 "temporary, deleted on exit   keep it:  underpin dev --data ./underpin-data".into()
             }
         };
-        let password = if self.password { "with a password" } else { "no password" };
-        let http = self.nodes[0].http;
+        let password = if self.has_password() { "with a password" } else { "no password" };
+        let reach = if self.listen.is_exposed() { "open to other hosts" } else { "loopback only" };
+        let http = self.listen.public(self.nodes[0].http);
         line(out, &format!("  Data     {data}"));
         line(
             out,
             &format!(
-                "  Safety   synced to disk before it is acknowledged · no TLS, {password}, loopback only"
+                "  Safety   synced to disk before it is acknowledged · no TLS, {password}, {reach}"
             ),
         );
+        if let Some(password) = self.generated_password() {
+            line(
+                out,
+                &format!("  Password {password}   choose one:  --password, or UNDERPIN_PASSWORD"),
+            );
+        }
         line(out, &format!("  Page     http://{http}   Health  /readyz   Metrics  /metrics"));
         line(out, "");
     }
 
     fn addresses(&self, out: &mut String) {
         let tries = ["set hello world", "get hello", "incr visits"];
-        let password = if self.password { " -a PASSWORD" } else { "" };
+        let shown = self.generated_password().unwrap_or("PASSWORD");
+        let password = if self.has_password() { format!(" -a {shown}") } else { String::new() };
+        let public = |listener: SocketAddr| self.listen.public(listener).to_string();
+        let host = match self.listen.public(self.nodes[0].resp).host {
+            host if host == "127.0.0.1" => String::new(),
+            host => format!(" -h {host}"),
+        };
         line(out, "  Node   Redis clients       Try");
         for (n, Addresses { node, resp, .. }) in self.nodes.iter().enumerate() {
             let (port, try_it) = (resp.port(), tries[n % tries.len()]);
-            let (node, resp) = (format!("n{node}"), resp.to_string());
-            line(out, &format!("  {node:6} {resp:19} redis-cli -p {port}{password} {try_it}"));
+            let (node, resp) = (format!("n{node}"), public(*resp));
+            line(
+                out,
+                &format!("  {node:6} {resp:19} redis-cli{host} -p {port}{password} {try_it}"),
+            );
         }
         line(out, "");
-        let zookeeper: Vec<_> = self.nodes.iter().map(|node| node.zookeeper.to_string()).collect();
+        let zookeeper: Vec<_> = self.nodes.iter().map(|node| public(node.zookeeper)).collect();
         line(out, &format!("  ZooKeeper clients   {}", zookeeper.join(",")));
         for (place, (listener, _)) in self.nodes[0].services.iter().enumerate() {
-            let all: Vec<_> =
-                self.nodes.iter().map(|it| it.services[place].1.to_string()).collect();
+            let all: Vec<_> = self.nodes.iter().map(|it| public(it.services[place].1)).collect();
             let clients = format!("{} clients", listener.protocol);
             line(out, &format!("  {clients:19} {}", all.join(",")));
         }
         line(out, "");
-        let endpoints: Vec<_> = self.nodes.iter().map(|node| node.resp.to_string()).collect();
+        let endpoints: Vec<_> = self.nodes.iter().map(|node| public(node.resp)).collect();
         line(out, &format!("  export UNDERPIN_ENDPOINT={}", endpoints.join(",")));
         line(out, &format!("  export UNDERPIN_ZOOKEEPER={}", zookeeper.join(",")));
-        if self.password {
-            line(out, "  export UNDERPIN_PASSWORD=PASSWORD");
-        } else if self.nodes[0].services.iter().any(|(listener, _)| listener.name == "s3") {
+        if self.has_password() {
+            line(out, &format!("  export UNDERPIN_PASSWORD={shown}"));
+        }
+        if self.nodes[0].services.iter().any(|(listener, _)| listener.name == "s3") {
             let (id, secret) = host::services::DEV_KEY;
+            let secret = if self.has_password() { shown } else { secret };
             line(out, &format!("  export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret}"));
         }
         line(out, "  underpin status             underpin kv put hello world");
         line(out, "");
+    }
+
+    fn has_password(&self) -> bool {
+        self.listen.password.is_some()
+    }
+
+    /// The only password that is ever shown.
+    fn generated_password(&self) -> Option<&str> {
+        self.listen.password.as_deref().filter(|_| self.listen.is_generated)
     }
 
     /// As one object.
@@ -152,7 +189,9 @@ impl Card {
             "ready_ms": self.ready.as_millis() as u64,
             "data": self.data.display().to_string(),
             "kept": self.kept,
-            "password": self.password,
+            "password": self.has_password(),
+            "generated_password": self.generated_password(),
+            "advertised": self.listen.public(self.nodes[0].resp).host,
             "nodes": nodes,
             "leader": self.leader.map(|(node, _)| node),
             "term": self.leader.map(|(_, term)| term),
@@ -184,7 +223,7 @@ mod tests {
                 .collect(),
             data: "/tmp/underpin-dev-1".into(),
             kept: false,
-            password: false,
+            listen: Listen { ip: at(0).ip(), advertised: None, password: None, is_generated: false },
             notes: vec!["port 6379 is in use by redis-server (process 812), so n1 listens on 6399   (change: --resp-port)".into()],
             leader: Some((2, 1)),
             keys: true,
@@ -222,7 +261,9 @@ underpin 0.2.0 · dev cluster · 3 nodes in one process                    ready
 
     #[test]
     fn with_a_password_the_commands_say_so_and_no_word_shows_it() {
-        let text = Card { password: true, kept: true, keys: false, ..card() }.text();
+        let listen = Listen { password: Some("sesame".into()), ..card().listen };
+        let text = Card { listen, kept: true, keys: false, ..card() }.text();
+        assert!(!text.contains("sesame"));
         assert!(text.contains("redis-cli -p 6379 -a PASSWORD set hello world"));
         assert!(text.contains("export UNDERPIN_PASSWORD=PASSWORD"));
         assert!(text.contains("/tmp/underpin-dev-1   (kept on exit)"));

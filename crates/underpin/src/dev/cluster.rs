@@ -2,7 +2,11 @@
 
 use super::Args;
 use super::card::{Addresses, Card};
+use super::environment::{self, Environment};
 use super::events::{Lead, Watch};
+use super::init::READINESS;
+use super::links::Links;
+use super::listen::{self, Listen};
 use super::place::{NODES, Place};
 use super::ports::{self, Bound};
 use crate::report::{Exit, Failed};
@@ -11,7 +15,7 @@ use base::NodeId;
 use gateway::zookeeper;
 use host::descriptors::Connections;
 use host::local::{self, Local, Setup, Tuning};
-use host::services::Threads;
+use host::services::{Advertised, Threads};
 use host::sizing::{self, Sharing, Sizes};
 use kit::Listener;
 use runtime::{Bind, ClockTest, Exit as End};
@@ -33,7 +37,10 @@ struct Member {
 /// All of them.
 pub struct Cluster {
     members: BTreeMap<NodeId, Member>,
-    password: Option<String>,
+    listen: Listen,
+    /// Only with `--control`.
+    links: Option<Links>,
+    declarations: &'static [kit::Service],
     notes: Vec<String>,
     watch: Watch,
     tuning: Tuning,
@@ -57,7 +64,7 @@ impl Cluster {
         args: &Args,
         services: BTreeMap<&'static str, kit::Settings>,
     ) -> Result<Cluster, Failed> {
-        let peers = Peers::bind()?;
+        let (listen, peers) = (Listen::of(args)?, Peers::bind()?);
         let known = peers.addresses.clone();
         let place = Place::open(args.data.as_deref(), args.nodes, |nodes| {
             known.iter().take(nodes as usize).map(|(id, at)| (*id, at.to_string())).collect()
@@ -65,9 +72,16 @@ impl Cluster {
         let nodes = place.ids().count() as u64;
         let sizes =
             Sizes::of(sizing::available_bytes(Sharing { on_machine: nodes, in_process: nodes }));
+        let of_members = place.ids().map(|id| (id, known[&id])).collect();
+        let declarations: &[kit::Service] = match args.database() {
+            Some(_) => [crate::services::ALL, &[READINESS]].concat().leak(),
+            None => crate::services::ALL,
+        };
         let mut cluster = Cluster {
             members: BTreeMap::new(),
-            password: args.password.clone(),
+            listen,
+            links: args.control.then(|| Links::start(&of_members)).transpose()?,
+            declarations,
             notes: Vec::new(),
             watch: Watch::default(),
             tuning: Tuning::default().sized(sizes),
@@ -107,6 +121,9 @@ impl Cluster {
             let own = [resp.listener, zookeeper.listener, peer];
             listeners.push((id, own.map(Bind::Listener), named));
         }
+        if args.init.is_none() {
+            cluster.finish_setup()?;
+        }
         for (id, binds, named) in listeners {
             cluster.start_node(id, binds, named)?;
         }
@@ -123,7 +140,7 @@ impl Cluster {
     ) -> Result<Bound, Failed> {
         // From 0 there is no next port: 0 is any free one.
         let wanted = if first == 0 { 0 } else { first.saturating_add(offset) };
-        let bound = ports::bind(wanted, &format!("{id} ({what})"), flag)?;
+        let bound = ports::bind((self.listen.ip, wanted).into(), &format!("{id} ({what})"), flag)?;
         self.notes.extend(bound.note.clone());
         Ok(bound)
     }
@@ -134,7 +151,14 @@ impl Cluster {
         [resp, zookeeper, peer]: [Bind; 3],
         listeners: BTreeMap<&'static str, Bind>,
     ) -> Result<(), Failed> {
-        let peers = self.members.iter().map(|(id, member)| (*id, member.peer.to_string()));
+        let peers = self.members.iter().map(|(peer, member)| {
+            let forwarder = self.links.as_ref().and_then(|links| links.address(id, *peer));
+            (*peer, forwarder.unwrap_or(member.peer).to_string())
+        });
+        let own = &self.members[&id];
+        let built_in = [("resp", own.resp), ("zookeeper", own.zookeeper), ("http", own.http)];
+        let bound = own.services.iter().map(|(listener, at)| (listener.name, *at)).chain(built_in);
+        let plain = bound.map(|(name, at)| (name, self.listen.public(at))).collect();
         let setup = Setup {
             data: self.place.data(id),
             resp,
@@ -142,24 +166,27 @@ impl Cluster {
             peer,
             listeners,
             tls: None,
-            advertised: host::services::Advertised::default(),
+            advertised: Advertised { plain, ..Advertised::default() },
             dev: true,
-            declarations: crate::services::ALL,
+            declarations: self.declarations,
             services: self.services.clone(),
             peers: peers.collect(),
-            client_address: self.members[&id].resp.to_string(),
+            client_address: self.listen.public(own.resp).to_string(),
             secret: self.place.secret.clone(),
             peer_tls: None, // All in one process.
-            password: self.password.clone(),
-            login_required: false,
+            password: self.listen.password.clone(),
+            login_required: self.listen.is_exposed(),
             audit: None,
             audit_service_writes: false,
             traces: None,
-            // Only this machine can ask.
-            tree: zookeeper::Options {
-                words: vec!["*".into()],
-                names: true,
-                ..zookeeper::Options::default()
+            tree: match self.listen.is_exposed() {
+                true => zookeeper::Options::default(),
+                // Only this machine can ask.
+                false => zookeeper::Options {
+                    words: vec!["*".into()],
+                    names: true,
+                    ..zookeeper::Options::default()
+                },
             },
             tuning: self.tuning.clone(),
             // Its own, so that killing the node also ends its services.
@@ -193,24 +220,51 @@ impl Cluster {
         Err(Failed::new(Exit::Unavailable, what).help("--log debug shows what the nodes wait for"))
     }
 
+    /// Whether it was made by this start, and still waits for the files of `--init`.
+    pub fn is_new(&self) -> bool {
+        self.place.is_new()
+    }
+
+    /// From now on, a kept folder outlives this process.
+    pub fn finish_setup(&mut self) -> Result<(), Failed> {
+        self.place.finish()
+    }
+
+    /// How many nodes it has.
+    pub fn size(&self) -> u64 {
+        self.place.nodes
+    }
+
+    /// The nodes that are not dead.
+    pub fn running(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(|(_, member)| member.local.is_some()).map(|(id, _)| *id)
+    }
+
+    /// Where this machine reaches each node.
+    pub fn addresses(&self) -> Vec<Addresses> {
+        let addresses = |(id, member): (&NodeId, &Member)| Addresses {
+            node: id.0,
+            resp: listen::local(member.resp),
+            zookeeper: listen::local(member.zookeeper),
+            http: listen::local(member.http),
+            services: member.services.iter().map(|(it, at)| (*it, listen::local(*at))).collect(),
+        };
+        self.members.iter().map(addresses).collect()
+    }
+
+    /// The variables for the programs that use it.
+    pub fn environment(&self, database: &str) -> Environment {
+        environment::of(&self.addresses(), self.listen.password.as_deref(), database)
+    }
+
     /// What there is to say about it now that it is ready.
     pub fn card(&self, ready: Duration, keys: bool) -> Card {
         Card {
             ready,
-            nodes: self
-                .members
-                .iter()
-                .map(|(id, member)| Addresses {
-                    node: id.0,
-                    resp: member.resp,
-                    zookeeper: member.zookeeper,
-                    http: member.http,
-                    services: member.services.clone(),
-                })
-                .collect(),
+            nodes: self.addresses(),
             data: self.place.path.clone(),
             kept: self.place.kept,
-            password: self.password.is_some(),
+            listen: self.listen.clone(),
             notes: self.notes.clone(),
             leader: self.leader().map(|lead| (lead.node, lead.term)),
             keys,
@@ -223,15 +277,26 @@ impl Cluster {
         let lives = |id: &NodeId| self.members[id].local.is_some();
         let victim = leader.filter(lives).or_else(|| self.members.keys().copied().find(lives));
         let Some(id) = victim else { return vec!["there is no node left to kill".into()] };
+        vec![self.kill(id)]
+    }
+
+    /// Kills a node, and says what that means.
+    pub fn kill(&mut self, id: NodeId) -> String {
         let local = self.members.get_mut(&id).and_then(|member| member.local.take());
         if let Some(local) = local {
             local.server.kill();
         }
-        vec![self.gone(id, "killed")]
+        self.gone(id, "killed")
     }
 
-    /// Starts every node that is dead.
+    /// Cuts the link between two nodes.
+    pub fn cut(&self, one: NodeId, other: NodeId) {
+        self.links.as_ref().expect("only --control cuts links").cut(one, other);
+    }
+
+    /// Restores all links, and starts every node that is dead.
     pub fn heal(&mut self) -> Vec<String> {
+        self.links.iter().for_each(Links::restore);
         let dead: Vec<NodeId> = self
             .members
             .iter()
@@ -257,7 +322,7 @@ impl Cluster {
         let member = self.members.get_mut(&id).expect("a node of this cluster");
         let mut rebind = |address: &mut SocketAddr, name: &str, protocol: &str| {
             let (what, flag) = (format!("{id} ({protocol})"), format!("--{name}-port"));
-            let bound = ports::bind(address.port(), &what, &flag)?;
+            let bound = ports::bind(*address, &what, &flag)?;
             notes.extend(bound.note);
             *address = bound.address;
             Ok::<_, Failed>(Bind::Listener(bound.listener))
@@ -321,7 +386,7 @@ impl Cluster {
             false => format!(" (leader of {})", led.join(" and ")),
         };
         let all = self.members.len();
-        let live = self.members.values().filter(|member| member.local.is_some()).count();
+        let live = self.running().count();
         let left = match live {
             0 => " · no node is left: `h` heals".to_owned(),
             _ if 2 * live > all => String::new(),
@@ -330,7 +395,8 @@ impl Cluster {
         format!("{id} {how}{led}{left}")
     }
 
-    fn leader(&self) -> Option<Lead> {
+    /// The leader of the keys.
+    pub fn leader(&self) -> Option<Lead> {
         self.watch.leader("kv")
     }
 

@@ -6,7 +6,7 @@ use crate::services;
 use clap::{Arg, ArgMatches, Command};
 use kit::Listener;
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
 /// The first port of each listener that services declare: the flags `--NAME-port`.
@@ -21,6 +21,7 @@ impl clap::Args for ServicePorts {
                 .value_name("PORT")
                 .value_parser(clap::value_parser!(u16))
                 .default_value(default_port.to_string())
+                .default_value_ifs(super::for_programs("0"))
                 .help(format!("{protocol} clients connect here and on the next ports"))
         };
         command.args(services::listeners().into_iter().map(flag))
@@ -55,19 +56,24 @@ pub struct Bound {
     pub note: Option<String>,
 }
 
-/// Binds `wanted` on loopback, or any free port if it is taken. `what` is named in the note, `flag`
-/// is how to choose.
-pub fn bind(wanted: u16, what: &str, flag: &str) -> Result<Bound, Failed> {
-    match TcpListener::bind((Ipv4Addr::LOCALHOST, wanted)) {
+/// Binds `wanted`, or any free port if it is taken. `what` is named in the note, `flag` is how
+/// to choose.
+pub fn bind(wanted: SocketAddr, what: &str, flag: &str) -> Result<Bound, Failed> {
+    let (ip, wanted) = (wanted.ip(), wanted.port());
+    match TcpListener::bind((ip, wanted)) {
         Ok(listener) => bound(listener, None),
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
-            let mut bound = bound(any()?, None)?;
+            let mut bound = bound(any_on(ip)?, None)?;
             let whose = owner(wanted).map(|owner| format!(" by {owner}")).unwrap_or_default();
             let port = bound.address.port();
             bound.note = Some(format!(
                 "port {wanted} is in use{whose}, so {what} listens on {port}   (change: {flag})"
             ));
             Ok(bound)
+        }
+        Err(error) if error.kind() == ErrorKind::AddrNotAvailable => {
+            Err(Failed::new(Exit::Usage, format!("{ip} is not an address of this machine"))
+                .help("use --listen 0.0.0.0, and name the address for clients with --advertise"))
         }
         Err(error) => {
             Err(Failed::new(Exit::No, format!("cannot listen on port {wanted}: {error}"))
@@ -78,7 +84,11 @@ pub fn bind(wanted: u16, what: &str, flag: &str) -> Result<Bound, Failed> {
 
 /// Binds any free port on loopback.
 pub fn any() -> Result<TcpListener, Failed> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+    any_on(Ipv4Addr::LOCALHOST.into())
+}
+
+fn any_on(ip: IpAddr) -> Result<TcpListener, Failed> {
+    TcpListener::bind((ip, 0))
         .map_err(|error| Failed::new(Exit::No, format!("cannot listen on any port: {error}")))
 }
 
@@ -131,16 +141,16 @@ mod tests {
 
     #[test]
     fn a_free_port_is_taken_as_it_is() {
-        let free = any().unwrap().local_addr().unwrap().port();
+        let free = any().unwrap().local_addr().unwrap();
         let bound = bind(free, "n1", "--resp-port").unwrap();
-        assert_eq!((bound.address.port(), bound.note), (free, None));
+        assert_eq!((bound.address, bound.note), (free, None));
     }
 
     #[test]
     fn a_busy_port_falls_back_and_says_who_has_it() {
         let holder = any().unwrap();
         let busy = holder.local_addr().unwrap().port();
-        let bound = bind(busy, "n1", "--resp-port").unwrap();
+        let bound = bind(holder.local_addr().unwrap(), "n1", "--resp-port").unwrap();
         assert_ne!(bound.address.port(), busy);
         let note = bound.note.unwrap();
         assert!(note.starts_with(&format!("port {busy} is in use")), "{note}");

@@ -6,7 +6,7 @@ use super::ports::ServicePorts;
 use crate::cli::Done;
 use crate::format::draw_secret;
 use kit::extract::TemporaryNode;
-use std::time::Duration;
+use std::net::Ipv4Addr;
 
 /// Starts an empty node on free loopback ports, with a random password and its data in `TMPDIR`.
 pub fn with_temporary_node(work: &mut dyn FnMut(&TemporaryNode) -> Done) -> Done {
@@ -14,19 +14,25 @@ pub fn with_temporary_node(work: &mut dyn FnMut(&TemporaryNode) -> Done) -> Done
     let args = Args {
         data: None,
         nodes: Some(1),
+        init: None,
+        database: None,
+        listen: Ipv4Addr::LOCALHOST.into(),
+        advertise: None,
         resp_port: 0,
         zookeeper_port: 0,
         http_port: 0,
         service_ports: ServicePorts(listeners.into_iter().map(|it| (it, 0)).collect()),
         password: Some(password.clone()),
         json: false,
+        control: false,
         log: tracing::Level::ERROR,
+        command: Vec::new(),
     };
     let mut services = crate::config::services::dev_values();
     services.entry(sql::SERVICE.name).or_default().numbers.insert(sql::SERVES_BACKUP, 1);
     let mut cluster = Cluster::start_with(&args, services)?;
     let done = cluster.await_ready().and_then(|()| {
-        let node = cluster.card(Duration::ZERO, false).nodes.remove(0);
+        let node = cluster.addresses().remove(0);
         let services = node.services.iter().map(|(listener, address)| (listener.name, *address));
         work(&TemporaryNode {
             listeners: services.chain([("resp", node.resp)]).collect(),
