@@ -76,10 +76,9 @@ cargo xtask COMMAND
                    everything that has a goal, and says which are met
   bench recovery ARGS…  time without acknowledged writes after the leader is killed, beside etcd
                    and ZooKeeper
-  package [--quick]
-                   a Debian package, and a tarball with a static binary and its checksum, in target/;
-                   of the dist build, or with --quick of the release build
-  package BINARY   only the Debian package, of a binary that is there
+  package [--quick | BINARY]
+                   a tarball, a Debian package, a Python wheel, a container image and their checksums, in
+                   target/; of the dist build, the release build (--quick), or a given static binary
   package --try [BINARY [EARLIER]]
                    as root: boots a fresh Debian, installs the package (of EARLIER, if given), forms three
                    nodes by the guide's commands and upgrades them under load

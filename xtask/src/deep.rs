@@ -145,6 +145,11 @@ fn test_programs() -> Result<(), String> {
         ("php", &["--ri", "intl"], "php-intl"),
         ("pt-show-grants", &["--version"], "percona-toolkit"),
         ("dig", &["-v"], "bind9-dnsutils"),
+        ("runc", &["--version"], "runc"),
+        ("iptables", &["--version"], "iptables"),
+        ("test", &["-e", "/usr/lib/podman/netavark"], "netavark"),
+        ("test", &["-e", "/usr/lib/podman/aardvark-dns"], "aardvark-dns"),
+        ("podman-compose", &["--help"], "podman-compose"),
         ("pkg-config", &["--version"], "pkg-config"),
         ("mariadb_config", &["--version"], "libmariadb-dev"),
     ])

@@ -54,6 +54,7 @@ mod node_js;
 mod one_commit;
 mod oracle;
 mod overview;
+mod packages;
 mod page;
 mod peer_tls;
 mod placement;

@@ -1,7 +1,7 @@
 # docs/guide/kubernetes.md shows how to use these values.
 
 image:
-  # An image that you have built from packaging/Containerfile.
+  # The image that `cargo xtask package` makes, in your registry.
   repository: underpin
   # By default, the chart's appVersion.
   tag: ""

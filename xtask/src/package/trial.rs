@@ -3,7 +3,8 @@
 //! `debootstrap` makes that system once, in `target/package-trial/debian`; each trial has a copy of it.
 //! What happens inside is `e2e/package/trial.sh`.
 
-use super::{build, install, output};
+use super::deb::build;
+use super::{install, output};
 use crate::debian::need;
 use crate::{root, target};
 use std::fs;
