@@ -63,6 +63,21 @@ fn a_killed_leader_is_replaced_and_comes_back_with_everything() {
 }
 
 #[test]
+fn the_first_write_through_a_restarted_node_is_answered() {
+    let mut trio = Trio::start("dial-back");
+    let leader = trio.leader();
+    let follower = NodeId(leader.0 % 3 + 1);
+    trio.client(follower).ask_until("set k 0", "[Done]");
+    let killed = trio.servers.remove(&follower).unwrap();
+    killed.kill();
+    assert_eq!(killed.wait(), Exit::Killed);
+    // The others now dial it only once a second.
+    std::thread::sleep(Duration::from_millis(1_500));
+    trio.restart(follower);
+    assert_eq!(trio.client(follower).ask("set k 1"), "[Done]");
+}
+
+#[test]
 fn all_killed_at_once_come_back_with_everything() {
     let mut trio = Trio::start("all");
     let mut client = trio.client(NodeId(1));

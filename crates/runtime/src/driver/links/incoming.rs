@@ -2,8 +2,8 @@
 
 use super::authentication::in_time;
 use super::error::LinkError;
-use super::prepare;
 use super::transport::{Reader, Transport};
+use super::{PAUSE_MAX, PAUSE_MIN, prepare};
 use crate::driver::{Core, READ_BYTES, Shared, accept};
 use base::{Incarnation, NodeId};
 use bytes::BytesMut;
@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 use wire::peer::{Handshake, Kind, LinkKind, Peer, frame, handshake};
 
 /// A connection from a peer, which it sends on.
@@ -143,6 +144,7 @@ impl Shared {
         mut input: BytesMut,
         number: u64,
     ) {
+        let _ = timeout(PAUSE_MAX, self.dial_back(peer)).await;
         let reader = &mut transport.reader;
         let trouble = poll_fn(|cx| self.poll_incoming(cx, peer, reader, &mut input)).await;
         let node = self.world.node;
@@ -151,6 +153,21 @@ impl Shared {
         let key = (peer.node, peer.link);
         if core.incoming.get(&key).is_some_and(|incoming| incoming.number == number) {
             core.incoming.remove(&key);
+        }
+    }
+
+    /// Dials a peer that has dialed this node, and returns when that link is up. Answers to what the
+    /// peer sends before then would be dropped, and its clients would wait for their deadlines.
+    async fn dial_back(&self, peer: Peer) {
+        let down = || {
+            let links = &self.core.borrow().links;
+            links.get(&(peer.node, peer.link)).filter(|link| !link.is_up()).cloned()
+        };
+        if let Some(link) = down() {
+            link.peer_is_back.notify_one();
+        }
+        while down().is_some() {
+            sleep(PAUSE_MIN / 4).await;
         }
     }
 

@@ -3,7 +3,7 @@
 //! This node dials every other node twice (normal messages, bulk) and sends on those connections
 //! only; what the others send comes over the connections that they dialed. A link that breaks is
 //! dialed again after a pause that doubles up to a second, with jitter, so that a restarted node is
-//! not met by everyone at once.
+//! not met by everyone at once. The pause ends when the peer itself dials.
 //!
 //! A message for a link that is down, or whose queue is full, is dropped: the protocols above send
 //! again, and a message that waits for minutes helps nobody.
@@ -49,7 +49,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use transport::{Reader, Transport, Writer};
 use wire::peer::{Handshake, Kind, LinkKind, Peer, frame, handshake};
 
@@ -81,6 +81,8 @@ pub(super) struct Link {
     protocol: Cell<u16>,
     /// Tells that another link has taken its place.
     stopped: Notify,
+    /// Ends the pause before the next attempt to connect.
+    peer_is_back: Notify,
     queue: RefCell<SendQueue>,
     /// While the link is up.
     writer: RefCell<Option<Writer>>,
@@ -106,6 +108,7 @@ impl Link {
             dial_failed: Cell::new(false),
             protocol: Cell::new(0),
             stopped: Notify::new(),
+            peer_is_back: Notify::new(),
             queue: RefCell::new(SendQueue::new(0)),
             writer: RefCell::default(),
             blocked: Cell::new(false),
@@ -233,7 +236,7 @@ impl Shared {
             *link.trouble.borrow_mut() = trouble.text;
             self.publish(&self.core.borrow());
             let jitter = random.between(500, 1_000) as u32;
-            sleep(pause * jitter / 1_000).await;
+            let _ = timeout(pause * jitter / 1_000, link.peer_is_back.notified()).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
