@@ -8,6 +8,10 @@
 //! second. Meanwhile it interrupts the largest request if that is more than twice as large as its
 //! own, so that a few large requests cannot keep all small ones out. Its bytes often exist already, so
 //! large charges wait only while their sum is small.
+//!
+//! A user's requests must leave a part of the budget to other users, and that part shrinks as the
+//! budget fills. Switches share their packet buffers in this way (Choudhury and Hahne, "Dynamic
+//! queue length thresholds"). A request never interrupts one of a user who holds less than its own.
 
 use crate::node::{Resources, Usage};
 use crate::request::{self, Interrupt, State};
@@ -25,6 +29,10 @@ const STEP_BYTES: usize = 16 << 10;
 const ANONYMOUS_BYTES_MIN: usize = 128 << 20;
 /// What a listener's anonymous clients get beyond that, if it holds little else.
 const ANONYMOUS_FLOOR_BYTES: usize = 4 << 20;
+/// A request may grow while its user's other requests hold at most this many times what stays free.
+const HELD_PER_FREE: usize = 8;
+/// Memory that a request can do without is granted while less than this part of the budget is held.
+const SPARE_DIVISOR: usize = 8;
 const WAIT_STEP: Duration = Duration::from_millis(10);
 const WAIT_STEPS: u32 = 100;
 /// A smaller charge may always wait.
@@ -58,6 +66,7 @@ pub(crate) struct Ledger {
     /// The sum of the large charges that wait.
     waiting: usize,
     by_listener: BTreeMap<&'static str, usize>,
+    by_user: BTreeMap<Vec<u8>, usize>,
     holders: BTreeMap<u64, Holder>,
     out_of_memory: u64,
 }
@@ -71,6 +80,16 @@ struct Holder {
 
 /// A charge's part of [`Ledger::waiting`].
 struct Waiting(Resources, usize);
+
+/// Whose requests may be interrupted to make room.
+#[derive(Clone, Copy)]
+enum Victims<'a> {
+    Anonymous,
+    /// Only those of this user.
+    Own(&'a [u8]),
+    /// Anonymous ones, and those of the users who hold at least so many bytes.
+    Holding(usize),
+}
 
 /// Why a charge does not fit.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -160,6 +179,16 @@ impl Charge {
     /// Adds bytes if they fit without a wait, and returns whether they did.
     pub fn grow_now(&mut self, bytes: usize) -> bool {
         self.try_grow(bytes).is_ok()
+    }
+
+    /// Adds bytes that only make the request faster, such as a read-ahead, if the node has plenty.
+    /// Returns whether it did.
+    pub fn grow_if_plenty(&mut self, bytes: usize) -> bool {
+        let has_plenty = |request: &Arc<State>| {
+            let ledger = locked(&request.client.resources.0.ledger);
+            ledger.by_listener.values().sum::<usize>() + bytes <= ledger.budget / SPARE_DIVISOR
+        };
+        self.request.as_ref().is_none_or(has_plenty) && self.grow_now(bytes)
     }
 
     /// Gives up to so many bytes back.
@@ -312,6 +341,7 @@ impl Ledger {
             anonymous: 0,
             waiting: 0,
             by_listener: BTreeMap::new(),
+            by_user: BTreeMap::new(),
             holders: BTreeMap::new(),
             out_of_memory: 0,
         }
@@ -333,27 +363,48 @@ impl Ledger {
         if wanted > most {
             return Err(Shortage::Always);
         }
-        let more = wanted.saturating_sub(self.holders.get(&request.id).map_or(0, |it| it.bytes));
+        let had = self.holders.get(&request.id).map_or(0, |it| it.bytes);
+        let more = wanted.saturating_sub(had);
         let own = *self.by_listener.entry(listener).or_default() + more;
         // Otherwise anonymous clients of one listener could keep out those of all others.
         let is_within_floor = own <= self.floor.min(ANONYMOUS_FLOOR_BYTES);
         if is_anonymous && !is_within_floor && self.anonymous + more > self.anonymous_max {
-            return Err(self.make_room(request.id, wanted, true));
+            return Err(self.make_room(request.id, wanted, Victims::Anonymous));
         }
         let others = self.by_listener.iter().filter(|(name, _)| **name != listener);
         let others: usize = others.map(|(_, held)| held.saturating_sub(self.floor)).sum();
-        if own > self.floor && others + (own - self.floor) > self.shared {
-            return Err(self.make_room(request.id, wanted, is_anonymous));
+        if own > self.floor {
+            let free = self.shared.checked_sub(others + (own - self.floor));
+            let of_user = self.held_by_user_of(request);
+            // An answer that has begun cannot be refused with an error, so new requests yield first.
+            let exceeds_share = !request.is_answering.load(Relaxed)
+                && of_user.saturating_sub(had) / HELD_PER_FREE > free.unwrap_or(0);
+            let victims = match request.user.get() {
+                Some(user) if exceeds_share && free.is_some() => Some(Victims::Own(user)),
+                _ if free.is_some() => None,
+                Some(_) => Some(Victims::Holding(of_user)),
+                None => Some(Victims::Anonymous),
+            };
+            if let Some(victims) = victims {
+                return Err(self.make_room(request.id, wanted, victims));
+            }
         }
         request.charged_bytes.fetch_add(bytes, Relaxed);
         self.settle(request);
         Ok(())
     }
 
+    fn held_by_user_of(&self, request: &State) -> usize {
+        request.user.get().and_then(|user| self.by_user.get(user)).copied().unwrap_or(0)
+    }
+
     /// Interrupts all stalled answers, and a request that is much larger, or anonymous and slow.
-    /// Anonymous clients end only each other.
-    fn make_room(&mut self, asker: u64, wanted: usize, is_anonymous: bool) -> Shortage {
-        let candidates = self.holders.values().filter(|it| it.is_anonymous || !is_anonymous);
+    fn make_room(&mut self, asker: u64, wanted: usize, victims: Victims) -> Shortage {
+        let candidates = self.holders.values().filter(|it| match victims {
+            Victims::Anonymous => it.is_anonymous,
+            Victims::Own(user) => it.request.user.get().is_some_and(|own| own == user),
+            Victims::Holding(_) => true,
+        });
         let is_stalled = |it: &&Holder| {
             it.request.is_answering.load(Relaxed) && it.changed_at.elapsed() > STALLED
         };
@@ -363,7 +414,14 @@ impl Ledger {
         let gives_way = |it: &&Holder| {
             it.bytes > 2 * wanted || it.is_anonymous && it.request.began.elapsed() > ANONYMOUS_TIME
         };
-        let candidates = candidates.filter(|it| it.request.id != asker).filter(gives_way);
+        let is_spared = |it: &&Holder| match victims {
+            Victims::Holding(bytes) => {
+                !it.is_anonymous && self.held_by_user_of(&it.request) < bytes
+            }
+            Victims::Anonymous | Victims::Own(_) => false,
+        };
+        let candidates =
+            candidates.filter(|it| it.request.id != asker && !is_spared(it)).filter(gives_way);
         // One that is slow to end must not protect the others.
         let is_slow = |at: Instant| at.elapsed() > WAIT_STEP * (WAIT_STEPS / 2);
         let largest = candidates
@@ -380,13 +438,22 @@ impl Ledger {
     /// Brings the entry of a request up to date.
     fn settle(&mut self, request: &Arc<State>) {
         let held = self.by_listener.entry(request.client.listener).or_default();
+        let (user, mut before) = (request.user.get(), 0);
         if let Some(old) = self.holders.remove(&request.id) {
             *held -= old.bytes;
             self.anonymous -= if old.is_anonymous { old.bytes } else { 0 };
+            before = if old.is_anonymous { 0 } else { old.bytes };
         }
         let bytes = counted(request.charged_bytes.load(Relaxed));
+        if let Some(user) = user {
+            match self.by_user.get_mut(user) {
+                Some(sum) if *sum + bytes > before => *sum = *sum + bytes - before,
+                Some(_) => drop(self.by_user.remove(user)),
+                None => self.by_user.extend((bytes > 0).then(|| (user.clone(), bytes))),
+            }
+        }
         if bytes > 0 {
-            let is_anonymous = request.user.get().is_none();
+            let is_anonymous = user.is_none();
             *held += bytes;
             self.anonymous += if is_anonymous { bytes } else { 0 };
             let holder = Holder {
@@ -419,4 +486,28 @@ fn an_answer_that_has_stalled_gives_way_to_a_larger_request() {
     assert!(larger.charge().try_grow(4 << 20).is_err());
     let interruptions = [stalled, recent].map(|request| request.interruption());
     assert_eq!(interruptions, [Some(Interrupt::OutOfMemory), None]);
+}
+
+#[cfg(test)]
+#[test]
+fn many_requests_of_one_user_leave_room_for_another_and_do_not_end_it() {
+    let node = Resources::new(64 << 20, 1);
+    let charged = |user: &[u8], bytes| {
+        let request = node.client("s3", ([127, 0, 0, 1], 1).into()).unlisted();
+        request.set_user(user);
+        let mut charge = request.charge();
+        charge.grow_now(bytes).then_some((request, charge))
+    };
+    let crowd = Vec::from_iter(std::iter::from_fn(|| charged(b"greedy", 1 << 20)));
+    assert!((48..60).contains(&crowd.len()), "{}", crowd.len());
+    let (modest, _charge) = charged(b"modest", 4 << 20).unwrap();
+    assert!(charged(b"greedy", 1 << 20).is_none());
+    let (answer, _) = &crowd[0];
+    answer.begin_answer();
+    let pieces = std::iter::from_fn(|| {
+        let mut piece = answer.charge();
+        piece.grow_now(512 << 10).then_some(piece)
+    });
+    assert!(!Vec::from_iter(pieces).is_empty(), "an answer that has begun may go on");
+    assert_eq!(modest.interruption(), None);
 }

@@ -76,7 +76,8 @@ async fn a_long_call_that_was_not_made_shows_in_the_next_report_of_work() {
 #[tokio::test(start_paused = true)]
 async fn a_listener_keeps_its_floor_while_another_has_all_the_rest() {
     let node = Resources::new(800 * MIB, 2);
-    let mut held: Vec<_> = (0..70).map(|_| request(&node, "sql", Some("app")).charge()).collect();
+    let of_user = |n| request(&node, "sql", Some(&format!("user{n}"))).charge();
+    let mut held: Vec<_> = (0..70).map(of_user).collect();
     held.iter_mut().for_each(|charge| charge.grow(10 * MIB).unwrap());
     let mut one_more = request(&node, "sql", Some("app")).charge();
     assert_eq!(one_more.grow_async(10 * MIB).await, Err(Interrupt::OutOfMemory));
@@ -105,7 +106,8 @@ async fn a_large_request_gives_way_to_a_small_one() {
 async fn large_charges_wait_only_while_their_sum_is_small() {
     let node = Resources::new(800 * MIB, 1);
     let charge = || request(&node, "http", Some("app")).charge();
-    let mut held = [(); 8].map(|()| charge());
+    let of_user = |n| request(&node, "http", Some(&format!("user{n}"))).charge();
+    let mut held: [_; 8] = std::array::from_fn(of_user);
     held.iter_mut().for_each(|charge| charge.grow(100 * MIB).unwrap());
     let wait = |mut charge: memory::Charge| async move { charge.grow_async(100 * MIB).await };
     let waiters = [(); 5].map(|()| tokio::spawn(wait(charge())));

@@ -184,6 +184,21 @@ impl Process {
         }
     }
 
+    /// Runs `work`, which must not be dropped. If the client goes away, it ends as by KILL QUERY.
+    pub async fn killed_with_client<T>(&self, work: impl Future<Output = T>) -> T {
+        self.request().iter().for_each(resources::Request::end_with_client);
+        let watch = async {
+            self.reaches(Interruption::Disconnected).await;
+            self.kill(true);
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            never = watch => never,
+            done = work => done,
+        }
+    }
+
     /// Gives the running statement a time limit.
     pub fn limit(&self, time: Duration) {
         let mut activity = locked(&self.activity);

@@ -25,18 +25,21 @@ use std::time::Duration;
 const LATENESS_MAX: i64 = 300;
 /// How many events run at a time. Further ones wait.
 const RUNNING_MAX: usize = 64;
+/// A user's next event starts only while that user has fewer than this many times the free slots.
+/// One user alone gets 48, and a second one 12 of the rest.
+const HELD_PER_FREE: usize = 3;
 const CLAIM_WAIT: Wait = Wait::For(Duration::from_secs(5));
 
 struct Scheduler {
     engine: Arc<Engine>,
     /// For each event, the last occurrence that is known to be claimed.
     claimed: Mutex<BTreeMap<u64, i64>>,
-    /// The ids of the events that run on this node, once for each run.
-    running: Mutex<Vec<u64>>,
+    /// The events that run on this node, once for each run: their ids and their [`owner`]s.
+    running: Mutex<Vec<(u64, String)>>,
 }
 
 /// One run of an event, which leaves the list when this is dropped.
-struct Run(Arc<Scheduler>, u64);
+struct Run(Arc<Scheduler>, (u64, String));
 
 /// Lets this node run events when it is elected to.
 pub fn start(engine: &Arc<Engine>) {
@@ -54,6 +57,17 @@ pub fn start(engine: &Arc<Engine>) {
 fn enabled(catalog: &Catalog) -> impl Iterator<Item = (&Arc<StoredProgram>, &Event)> {
     let events = catalog.programs.iter().filter_map(|it| Some((it, it.event()?)));
     events.filter(|(_, event)| event.status == Status::Enabled)
+}
+
+/// Whose share of the slots an event takes. Its author may have named any user as the definer.
+fn owner(program: &StoredProgram) -> &str {
+    program.authors.first().and_then(|it| it.split(' ').next()).unwrap_or(&program.definer.user)
+}
+
+/// Whether one more event of `owner` may start beside these.
+fn has_slot(running: &[(u64, String)], owner: &str) -> bool {
+    let held = running.iter().filter(|(_, it)| it == owner).count();
+    held < HELD_PER_FREE * RUNNING_MAX.saturating_sub(running.len())
 }
 
 /// A replica with `super_read_only` must not log the end of an event either.
@@ -98,10 +112,12 @@ impl Scheduler {
             let claimed = known.remove(&event.id);
             locked(&self.claimed).extend(claimed.map(|time| (event.id, time)));
             match last.filter(is_due).filter(|time| Some(*time) > claimed) {
-                Some(_) if locked(&self.running).len() >= RUNNING_MAX => {}
+                Some(_) if !has_slot(&locked(&self.running), owner(program)) => {}
                 Some(time) => self.start_one(program, event.id, time).await?,
                 None if was_missed => {}
-                None if next.is_none() && !locked(&self.running).contains(&event.id) => {
+                None if next.is_none()
+                    && locked(&self.running).iter().all(|it| it.0 != event.id) =>
+                {
                     let mut session = Session::internal(Arc::clone(&self.engine)).await?;
                     ddl::complete_event(&mut session, program).await?;
                 }
@@ -118,8 +134,9 @@ impl Scheduler {
         time: i64,
     ) -> Result<()> {
         let mut session = Session::internal(Arc::clone(&self.engine)).await?;
-        locked(&self.running).push(id);
-        let (run, program) = (Run(Arc::clone(self), id), Arc::clone(program));
+        let run = Run(Arc::clone(self), (id, owner(program).to_owned()));
+        locked(&self.running).push(run.1.clone());
+        let program = Arc::clone(program);
         // The task goes on if this node loses the election, so that a claim is followed by its run.
         self.engine.store.database().spawn(Box::pin(async move {
             match claim(&mut session, &program, id, time).await {
@@ -139,7 +156,7 @@ impl Scheduler {
 impl Drop for Run {
     fn drop(&mut self) {
         let mut running = locked(&self.0.running);
-        if let Some(at) = running.iter().position(|id| *id == self.1) {
+        if let Some(at) = running.iter().position(|run| *run == self.1) {
             running.swap_remove(at);
         }
     }
@@ -186,4 +203,18 @@ async fn execute(mut session: Session, program: &Arc<StoredProgram>) {
         tracing::warn!(event, %error, "a SQL event has failed");
     }
     session.release().await;
+}
+
+#[cfg(test)]
+#[test]
+fn each_user_leaves_slots_to_the_next() {
+    let mut running = Vec::new();
+    let started = ["ann", "bob", "cy", "dee", "eve"].map(|owner| {
+        let before = running.len();
+        while has_slot(&running, owner) {
+            running.push((0, owner.to_owned()));
+        }
+        running.len() - before
+    });
+    assert_eq!(started, [48, 12, 3, 1, 0]);
 }

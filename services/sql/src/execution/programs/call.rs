@@ -37,8 +37,16 @@ pub async fn run(
     let placeholders = session.transactions.end_parts(passed).await?;
     session.engine.statistics.program_runs[Kind::Procedure as usize].add(1);
     cx.strict = is_strict;
+    // A procedure that a trigger or a function calls is a part of that statement.
+    let process = (!session.programs.is_running()).then(|| Arc::clone(&session.process));
     let mut entered = Entered::new(session, (&program, frame), user, None);
-    let result = interpreter::run(&mut entered, cx, sink).await;
+    let result = {
+        let body = std::pin::pin!(interpreter::run(&mut entered, cx, sink));
+        match process {
+            Some(process) => process.killed_with_client(body).await,
+            None => body.await,
+        }
+    };
     let results = std::mem::take(&mut entered.frame().values);
     drop(entered);
     super::pass_conditions(session, cx, result.is_err());
