@@ -25,6 +25,7 @@ with Browser() as browser:
     browser.sees("not accepted", "main")
     enter(browser, "", sys.argv[2])
     browser.sees("Log out default", "header")
+    assert sys.argv[2] not in browser.js("return JSON.stringify({ ...sessionStorage })")
     run(browser, "MSET app:1 hers other:1 hidden", "OK")
     visit(browser, "users")
     fill(browser, {"Name": "zoë", "New password": "a:€", "Rules": "~app:* +@read -underpin.status" + KEYS["enter"]})

@@ -14,7 +14,7 @@
 use crate::quota::{Exceeded, Meter, Seat};
 use crate::throttle::network;
 use base::{Bytes, ConnId};
-use state::users::{DEFAULT, Incarnations, Users};
+use state::users::{DEFAULT, Incarnations, User, Users};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -37,7 +37,7 @@ pub enum Task {
         /// What would do.
         seals: Vec<Bytes>,
     },
-    /// Rules of ACL SETUSER with their passwords (`>`, `<`, `#`, `!`) sealed.
+    /// Rules of ACL SETUSER with their passwords (`>`, `<`, `#`, `!`) and access keys sealed.
     Seal {
         /// The rules.
         words: Vec<Bytes>,
@@ -53,6 +53,8 @@ pub enum Done {
     Proven(Option<Bytes>),
     /// The rules.
     Sealed(Vec<Bytes>),
+    /// Why the rules cannot be sealed.
+    Refused(String),
 }
 
 /// The book.
@@ -72,7 +74,7 @@ struct State {
     lost_notes: u64,
     /// The stored numbers of their creations, as they were last read.
     incarnations: Incarnations,
-    /// The last [`User::incarnation`](state::users::User::incarnation) that was given out.
+    /// The last [`User::incarnation`] that was given out.
     last_incarnation: u64,
     /// What each user uses, by its incarnation.
     meters: BTreeMap<u64, Arc<Meter>>,
@@ -130,6 +132,15 @@ impl Book {
     /// The users.
     pub fn users(&self) -> Arc<Users> {
         Arc::clone(&self.state().users)
+    }
+
+    /// A user with the stored number of its creation. That is 0 if it has none.
+    pub fn with_creation<T>(&self, name: &[u8], read: impl FnOnce(&User, u64) -> T) -> Option<T> {
+        let state = self.state();
+        match state.users.get(name) {
+            Some(user) => Some(read(user, state.incarnations.of(name).unwrap_or(0))),
+            None => (name == DEFAULT).then(|| read(&User::anybody(), 0)),
+        }
     }
 
     /// Whether any user has a quota.

@@ -8,6 +8,8 @@
 //! | [`local`] | puts storage, node, gateways and runtime together, and starts them |
 //! | [`services`] | the node as services see it, and their listeners |
 //! | [`tls`] | TLS for clients and between nodes |
+//! | [`proxies`] | the proxies in front of each listener |
+//! | `secrets` | chooses the key that seals secrets, and keeps the stored ones sealed with it |
 //! | [`users`] | keeps the users current, and hashes their passwords |
 //! | [`sizing`], [`descriptors`] | a node's share of the memory, the cores and the file descriptors |
 //! | [`memory`] | the allocator of the process |
@@ -16,6 +18,8 @@ mod address;
 pub mod descriptors;
 pub mod local;
 pub mod memory;
+pub mod proxies;
+mod secrets;
 pub mod services;
 pub mod sizing;
 pub mod tls;

@@ -2,9 +2,11 @@
 
 use crate::descriptors::Connections;
 use crate::memory;
+use crate::proxies::{ByListener, OfGateway};
 use crate::services::{self, Access, LoginQueues, Running, Sockets, Threads};
 use crate::sizing::{Sharing, Sizes};
 use crate::tls;
+use crate::users::sessions::Sessions;
 use crate::users::{self, sync, sync::UserSync};
 use api::trace::Span;
 use bytes::Bytes;
@@ -12,6 +14,7 @@ use gateway::guard::Policy;
 use gateway::resp::{self, Resp};
 use gateway::zookeeper::{self, ZooKeeper};
 use kit::cli::report::{Exit, Failed};
+use kit::secrets::{Keys, Secrets};
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -57,6 +60,8 @@ pub struct Setup {
     pub password: Option<String>,
     /// Whether every client needs a password or a certificate.
     pub login_required: bool,
+    /// Proxies, the keys for secrets, and logins over HTTP.
+    pub security: Security,
     /// Where it is written who does what.
     pub audit: Option<PathBuf>,
     /// Whether that includes the services' writes of data.
@@ -73,6 +78,31 @@ pub struct Setup {
     pub threads: Threads,
     /// How a test bends the clock.
     pub clock: ClockTest,
+}
+
+/// Whom a node trusts, and how it keeps secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Security {
+    /// The proxies in front of its listeners. Default: none.
+    pub proxies: ByListener,
+    /// The keys that seal stored secrets. Default: none.
+    pub keys: Keys,
+    /// Whether `/metrics` needs a login. Default: no.
+    pub metrics_need_login: bool,
+    /// How long a login to the web page lasts. Default: 12 hours, which covers a working day.
+    pub session_lifetime: Duration,
+}
+
+impl Default for Security {
+    fn default() -> Security {
+        let (proxies, keys, metrics_need_login) = Default::default();
+        Security {
+            proxies,
+            keys,
+            metrics_need_login,
+            session_lifetime: Duration::from_secs(43_200),
+        }
+    }
 }
 
 /// What a configuration may set of the parts that a node is made of.
@@ -120,7 +150,10 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
+    let Security { proxies, keys, metrics_need_login, session_lifetime } = setup.security;
+    let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
     let limits = runtime::Limits {
+        proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],
         memory_bytes: Some(crate::sizing::available_bytes(whole_process)),
         connection_shares: vec![pool.share(connections_max), pool.share(connections_max)],
         ..limits
@@ -150,13 +183,20 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         required: setup.login_required,
     };
     let salt_key = users::salt_key(&setup.secret);
-    let access = Access { policy: policy.clone(), password: password.clone(), salt_key };
+    let secrets = Secrets::new(keys);
+    let access = Access { policy: policy.clone(), password: password.clone(), salt_key, secrets };
+    let sessions =
+        Sessions::new(&setup.secret, Arc::clone(&book), password.clone(), session_lifetime);
     let web_options = web::Options {
         password: password.clone(),
         has_users: true,
         login_queues: policy.throttle.clone().map(|it| Arc::new(LoginQueues(it)) as _),
         ids_open: if policy.audit || policy.required { Arc::default() } else { book.blank() },
-        exposed: https.iter().chain(plain.get("http")).any(|at| !at.ip().is_loopback()),
+        exposed: https.iter().chain(plain.get("http")).any(|at| !at.ip().is_loopback())
+            || proxies.plain("http").exist()
+            || proxies.tls("http").exist(),
+        metrics_need_login,
+        sessions: Some(Arc::new(sessions)),
         ..web::Options::default()
     };
     let audit = setup.audit.as_ref().map(|path| {
@@ -205,7 +245,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let server = runtime::start(options, gateways)
         .map_err(|error| Failed::new(Exit::No, error.to_string()))?;
     let server = Arc::new(server);
-    let user_sync = sync::start(&book, &server.cluster(), audit)
+    let user_sync = sync::start(&book, &server.cluster(), audit, access.secrets.clone())
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;
     let services = Running::start(services::Start {
         server: &server,
@@ -214,6 +254,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         access,
         sockets,
         tls: setup.tls,
+        proxies,
         advertised: setup.advertised,
         directory,
         dev: setup.dev,

@@ -1,18 +1,25 @@
 //! Who is at the other end of a connection.
 
+use crate::proxy::Proxies;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base::Bytes;
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// What is known of a client before it logs in. Every HTTP and gRPC request has it as an extension.
 #[derive(Clone, Debug)]
 pub struct Connection {
     /// The client's address.
     pub address: SocketAddr,
-    /// The user that its TLS certificate names, if certificates name users.
+    /// The user that it has proven to be without a password: by its TLS certificate, by a session
+    /// of the web page, or at a trusted proxy.
     pub certified_user: Option<Bytes>,
+    /// The [incarnation](Caller::incarnation) of that user, if the proof holds for only one.
+    pub certified_incarnation: Option<u64>,
+    /// The proxies in front of its listener, for [`Connection::forwarded`].
+    pub proxies: Option<Arc<Proxies>>,
     /// Whether other machines can reach the listener. Users without a password are refused then.
     pub exposed: bool,
     /// Whether it came to a listener with TLS.

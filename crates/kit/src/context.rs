@@ -5,6 +5,7 @@ use crate::caller::{Caller, Connection, Credentials, Denied};
 use crate::hooks::{Hooks, Objection, Probe, Probed};
 use crate::metrics::Registry;
 use crate::role::Role;
+use crate::secrets::Secrets;
 use crate::service::{Action, Service};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
@@ -38,6 +39,10 @@ pub trait Host: Send + Sync + 'static {
     fn is_dev(&self) -> bool;
     /// The users.
     fn users(&self) -> &dyn Users;
+    /// See [`Context::secrets`].
+    fn secrets(&self) -> Secrets {
+        Secrets::default()
+    }
     /// Where the services' metrics are registered.
     fn metrics(&self) -> &Registry;
     /// The node's requests and their memory.
@@ -251,6 +256,11 @@ impl Context {
     /// The users: their verifiers and access keys, and changes of them.
     pub fn users(&self) -> &dyn Users {
         self.host.users()
+    }
+
+    /// Seals the secrets that the service stores, and opens them.
+    pub fn secrets(&self) -> Secrets {
+        self.host.secrets()
     }
 
     /// The values of this service's settings.

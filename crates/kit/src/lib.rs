@@ -14,6 +14,8 @@
 //! | `hooks` | what a service tells its node: its health, its readiness, and what a stop needs |
 //! | [`role`] | work that one elected node does for the cluster |
 //! | `caller` | who is at the other end of a connection |
+//! | [`proxy`] | learns a client's address and user from a trusted proxy |
+//! | [`secrets`] | seals the secrets that a service must store |
 //! | `users` | logins by a challenge or an access key, and changes of users |
 //! | `audit` | what a service tells its node about logins, and for the audit log |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
@@ -38,10 +40,12 @@ pub mod extract;
 mod hooks;
 pub mod http;
 pub mod metrics;
+pub mod proxy;
 pub mod quota;
 pub mod restore;
 pub mod role;
 mod scram;
+pub mod secrets;
 mod service;
 pub mod testing;
 mod users;

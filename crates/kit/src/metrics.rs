@@ -9,6 +9,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+/// The permission to read a node's metrics. It is an action of the service `monitor`.
+pub const READ: crate::Action = crate::Action {
+    name: "metrics",
+    about: "Read the metrics if they need a login, and see how secrets are sealed (*)",
+    audited: false,
+};
+
 /// Upper bounds of a histogram's buckets, in seconds.
 const BOUNDS: [f64; 12] =
     [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];

@@ -35,6 +35,8 @@ pub struct Service {
     pub backup: Option<&'static Backup>,
     /// How a restore treats those of its system buckets whose rows are not all independent data.
     pub restore: &'static [Rule],
+    /// The rows in which it stores a secret.
+    pub secrets: &'static [crate::secrets::Row],
     /// How far its producers have come in a backup's snapshot, if it appends to topics.
     pub producers: Option<Producers>,
     /// What of it `restore --only` brings back.
@@ -59,6 +61,7 @@ impl Service {
         commands: &[],
         backup: None,
         restore: &[],
+        secrets: &[],
         producers: None,
         extract: None,
         drain: None,

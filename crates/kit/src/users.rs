@@ -35,6 +35,17 @@ pub trait Users: Send + Sync + 'static {
     /// The [incarnation](Caller::incarnation) of the user who has this name now.
     fn incarnation(&self, user: &[u8]) -> Option<u64>;
 
+    /// Tells the user who has this name now from earlier and later ones. Unlike an incarnation, it is
+    /// the same on all nodes and after a restore, so store it with whatever is granted to a name.
+    fn creation(&self, user: &[u8]) -> Option<u64> {
+        self.incarnation(user)
+    }
+
+    /// Returns when this node knows all changes of users that have been made on any node so far.
+    fn catch_up(&self) -> Later<()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Whether the caller's user has been deleted.
     fn is_deleted(&self, caller: &Caller) -> bool {
         self.incarnation(&caller.user) != Some(caller.incarnation)

@@ -57,7 +57,7 @@ pub use clock::ClockTest;
 pub use cluster::{Cluster, LinkStatus};
 pub use metrics::Metrics;
 pub use open::{DiskOptions, Opened, format};
-pub use options::{Bind, Limits, ServerOptions};
+pub use options::{Bind, Limits, Proxies, ServerOptions};
 pub use peer_tls::{PeerKeys, PeerTls};
 pub use server::{Exit, Gateway, GatewaySetup, Server, StartError, start, start_opened};
 pub use service_calls::ServiceCalls;

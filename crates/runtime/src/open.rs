@@ -5,6 +5,7 @@ use base::Bytes;
 use node::{Boot, Identity};
 use std::any::Any;
 use std::fmt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use storage::directory::{self, DirectoryLock, TABLES_DIRECTORY};
@@ -25,7 +26,7 @@ pub struct DiskOptions {
 }
 
 /// Makes a data directory for a node that does not exist yet. A server never does this by itself.
-/// The error says what is in the way.
+/// Only its owner can enter it. The error says what is in the way.
 pub fn format(path: &Path, identity: &Identity, disk: &DiskOptions) -> Result<(), String> {
     let stored = directory::Identity {
         cluster: identity.cluster,
@@ -35,7 +36,13 @@ pub fn format(path: &Path, identity: &Identity, disk: &DiskOptions) -> Result<()
         members: identity.members.clone(),
     };
     let wal = owned(&disk.wal, identity);
-    directory::format(path, &stored, &wal, disk.tables.clone()).map_err(|error| error.to_string())
+    directory::format(path, &stored, &wal, disk.tables.clone())
+        .map_err(|error| error.to_string())?;
+    // This fails for a directory that belongs to another user, such as a container's volume.
+    if let Err(error) = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700)) {
+        tracing::warn!(%error, "others may be able to read {}", path.display());
+    }
+    Ok(())
 }
 
 /// Opens a data directory and keeps it locked. The error says what was seen, what was expected and

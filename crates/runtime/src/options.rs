@@ -6,8 +6,9 @@ use crate::peer_tls::PeerTls;
 use api::trace::Span;
 use base::NodeId;
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use wire::peer::Secret;
 
@@ -18,6 +19,19 @@ pub enum Bind {
     Address(SocketAddr),
     /// On a socket that is bound already, so that nobody else can take the port in between.
     Listener(TcpListener),
+}
+
+/// The proxies in front of a port for clients.
+pub trait Proxies: std::fmt::Debug + Send + Sync {
+    /// Whether a connection from this peer begins by naming its client.
+    fn includes(&self, peer: IpAddr) -> bool;
+
+    /// Reads that beginning, in a bounded time, and returns the client's address.
+    fn client_of<'a>(
+        &'a self,
+        stream: &'a mut tokio::net::TcpStream,
+        peer: SocketAddr,
+    ) -> handle::Pending<'a, std::io::Result<SocketAddr>>;
 }
 
 /// Everything that a node needs to start.
@@ -72,6 +86,8 @@ pub struct Limits {
     pub connections_max: usize,
     /// Each gateway's share of the process's connections, which then counts instead. Default: none.
     pub connection_shares: Vec<resources::connections::Share>,
+    /// The proxies in front of each gateway. Default: none.
+    pub proxies: Vec<Arc<dyn Proxies>>,
     /// What the gateway may hold for all clients together: requests that are not whole or not
     /// answered, and answers that are not taken. Default 1 GiB, of which one client may have half:
     /// many write a long pipeline before they read its first answer. Those that hold most give way.
@@ -122,6 +138,7 @@ impl Default for Limits {
         Limits {
             connections_max: 10_000,
             connection_shares: Vec::new(),
+            proxies: Vec::new(),
             client_bytes_max: 1 << 30,
             input_bytes: 64 << 10,
             frame_bytes_max: 20 << 20,

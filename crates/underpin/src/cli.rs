@@ -6,7 +6,7 @@ use crate::services::hooks::{WithBackupHooks, all_backup_hooks};
 use crate::{
     bench, bucket, certificates, completions, config_command, dev, format, health, id, import,
     init, kv, levels, lock, manual, node_command, rebalance, recover, replicas, report, ring,
-    server, shard, status, traces, tree, upgrade, users,
+    secrets, server, shard, status, traces, tree, upgrade, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use sql::saved_binlog;
@@ -41,8 +41,8 @@ enum Noun {
     /// The cluster keeps serving clients meanwhile. The backup is one snapshot of keys, tables,
     /// topics, files and the coordination tree, and also has the users and the ID namespaces. An
     /// existing file is replaced only when the new backup is complete. The file contains password
-    /// hashes and access keys, so only its owner may read it. `underpin restore FILE --check`
-    /// verifies a backup.
+    /// hashes and access keys, so only its owner may read it, and --key-file encrypts it. `underpin
+    /// restore FILE --check` verifies a backup.
     Backup(WithBackupHooks<backup::Args>),
     /// Restore a backup into an empty cluster, or one part of it into a cluster in use
     ///
@@ -75,6 +75,7 @@ enum Noun {
     User(users::Verb),
     #[command(subcommand)]
     Cert(certificates::Verb),
+    Secrets(secrets::Args),
     Ring(ring::Args),
     Rebalance(rebalance::Args),
     Levels(levels::Args),
@@ -187,6 +188,7 @@ fn run(noun: Noun) -> Done {
         Noun::Tree(verb) => tree::run(&verb),
         Noun::Cert(verb) => certificates::run(&verb),
         Noun::User(verb) => users::run(&verb),
+        Noun::Secrets(args) => secrets::run(&args),
         Noun::Ring(args) => ring::run(&args),
         Noun::Rebalance(args) => rebalance::run(&args),
         Noun::Levels(args) => levels::run(&args),

@@ -40,6 +40,7 @@ mod replicas;
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 mod resolver;
 mod ring;
+mod secrets;
 mod server;
 mod services;
 mod shard;

@@ -12,17 +12,41 @@ export class Refused extends Error {
   }
 }
 
+/** This tab's session: a user and a token. The password is never kept. */
 const kept = () => JSON.parse(sessionStorage.getItem(KEPT));
-export const login = (user, password) => sessionStorage.setItem(KEPT, JSON.stringify([user, password]));
+/** The user whom a proxy or a certificate has logged in, or null. */
+let certified = null;
+
+/** Exchanges a password for a session. */
+export async function login(user, password) {
+  const pair = btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)));
+  const headers = { Authorization: `Basic ${pair}`, "Content-Type": "application/json" };
+  const session = await send("/v1/session", { method: "POST", headers, body: "{}" });
+  sessionStorage.setItem(KEPT, JSON.stringify({ user: session.user, token: session.token }));
+}
+
 export const logout = () => sessionStorage.removeItem(KEPT);
+export const hasSession = () => kept() !== null;
 /** Who is logged in, or null. */
-export const user = () => kept()?.[0] ?? null;
+export const user = () => kept()?.user ?? certified;
+
+/** Finds out whether this browser is logged in without a session. */
+export async function identify() {
+  if (!hasSession()) certified = (await ask("/v1/session").catch(() => ({ user: null }))).user;
+}
 
 /** The headers with which a request logs in. */
-export function loginHeaders() {
-  const headers = {};
-  if (kept()) headers.Authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(kept().join(":"))))}`;
-  return headers;
+export const loginHeaders = () => (hasSession() ? { Authorization: `Session ${kept().token}` } : {});
+
+async function send(path, request, reviver = undefined) {
+  let answer;
+  try {
+    answer = await fetch(path, request);
+  } catch {
+    throw new Refused(0, "This node does not answer. Try another node, or read its log.");
+  }
+  if (!answer.ok) throw new Refused(answer.status, (await answer.text()).trim());
+  return JSON.parse(await answer.text(), reviver);
 }
 
 /** Only what a user has `ordered` can appear in the slow log. */
@@ -30,14 +54,7 @@ export async function ask(path, body, method = body === undefined ? "GET" : "POS
   const headers = loginHeaders();
   if (!ordered) headers["Underpin-Background"] = "1";
   if (body !== undefined) headers["Content-Type"] = "application/json";
-  let answer;
-  try {
-    answer = await fetch(path, { method, headers, body: JSON.stringify(body) });
-  } catch {
-    throw new Refused(0, "This node does not answer. Try another node, or read its log.");
-  }
-  if (!answer.ok) throw new Refused(answer.status, (await answer.text()).trim());
-  return JSON.parse(await answer.text(), reviver);
+  return send(path, { method, headers, body: JSON.stringify(body) }, reviver);
 }
 
 /** Like `ask`, for the routes of services, whose errors are JSON with a `message`. */

@@ -125,8 +125,8 @@ async function follow() {
     }
     if (error.status === 403) return ask(error.message);
     if (error.status === 401) {
-      return ask(api.user() === null ? "This cluster requires a login."
-        : admitted ? "Your login is no longer valid." : "That user and password were not accepted.");
+      return ask(api.hasSession() ? "Your session has ended."
+        : api.user() === null ? "This cluster requires a login." : `This cluster has no enabled user ${api.user()}.`);
     }
     sayHealth("✖ No answer", "bad");
     if (!admitted) page.replaceChildren(trouble(error));
@@ -153,4 +153,4 @@ document.getElementById("search").addEventListener("submit", (event) => {
 });
 sidebar.build(PARTS);
 findTree();
-follow();
+api.identify().then(follow);

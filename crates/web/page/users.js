@@ -42,8 +42,9 @@ function accounts() {
     // The command line is there for everybody who looks at the screen.
     return { cli: withPassword("PASSWORD").cli, run: withPassword(password.value).run };
   };
-  const saved = () => {
-    if (password.value && name.value === api.user()) api.login(name.value, password.value);
+  const saved = async () => {
+    // A new password ends its user's sessions.
+    if (password.value && name.value === api.user() && api.hasSession()) await api.login(name.value, password.value);
     name.value = password.value = rules.value = "";
     return list.again();
   };

@@ -1,4 +1,4 @@
-//! The user that a client's TLS certificate names.
+//! The user that a client's TLS certificate, its session or a trusted proxy names.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue};

@@ -10,6 +10,7 @@
 //! | `/startupz` | 200 once the node was ready for the first time |
 //! | `/readyz` | 200 if requests can be served; `?verbose` lists every check |
 //! | `/metrics` | numbers for Prometheus, in base units |
+//! | `/v1/session` | the logins of the web page; see [`session`] |
 //! | `/v1/status` | the cluster at a glance; see [`status`] |
 //! | `/v1/overview` | the load of all nodes; see [`overview`] |
 //! | `/v1/nodes/…/safe-to-stop` | whether a node may stop; see [`stopping`] |
@@ -22,8 +23,8 @@
 //! | `/commands/…` | what ZooKeeper's exporters ask for; see [`commands`] |
 //!
 //! What clients have stored is shown and changed only below `/v1`, as the user's rules allow; [`password`]
-//! finds out who asks. Health, metrics and the page's own files need no login: who must
-//! not see the numbers, or use them up, must not reach the port. On a loopback port the Host header is
+//! finds out who asks. Health checks and the page's own files need no login, and metrics need one only
+//! if the [`Options`] say so. On a loopback port the Host header is
 //! checked, too. A web page that has its own name resolve to 127.0.0.1 (DNS rebinding) would otherwise read
 //! what only local programs should; its requests carry that name, and are refused.
 
@@ -46,6 +47,7 @@ mod problems;
 mod process;
 mod redis;
 pub mod serve;
+mod session;
 mod status;
 mod stopping;
 mod traced;
@@ -53,6 +55,7 @@ mod tree;
 mod watch;
 
 pub use password::LoginQueues;
+pub use session::Sessions;
 
 use api::trace::Context;
 use axum::Router;
@@ -87,6 +90,10 @@ pub struct Options {
     pub ids_open: Arc<AtomicBool>,
     /// Whether other machines can reach one of the ports that serve HTTP. Default: no.
     pub exposed: bool,
+    /// Whether `/metrics` needs a login. Default: no.
+    pub metrics_need_login: bool,
+    /// What signs the sessions of the web page. Default: nothing, so there are none.
+    pub sessions: Option<Arc<dyn Sessions>>,
 }
 
 /// What the services add.
@@ -114,6 +121,8 @@ pub(crate) struct Site {
     has_users: bool,
     login_queues: Option<Arc<dyn LoginQueues>>,
     ids_open: Arc<AtomicBool>,
+    metrics_need_login: bool,
+    sessions: Option<Arc<dyn Sessions>>,
     /// Every node was ready once.
     started: AtomicBool,
     history: history::History,
@@ -134,6 +143,8 @@ pub(crate) struct Client {
     trace: Option<Context>,
     /// The web page has sent it by itself, so it stays out of the slow log.
     background: bool,
+    /// The incarnation of its user, if it has a session.
+    incarnation: Option<u64>,
 }
 
 /// All routes of a node's HTTP port, for [`serve::handler`]. Call it inside a tokio runtime: it spawns
@@ -149,6 +160,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         has_users: options.has_users,
         login_queues: options.login_queues,
         ids_open: options.ids_open,
+        metrics_need_login: options.metrics_need_login,
+        sessions: options.sessions,
         started: AtomicBool::new(false),
         history: history::History::default(),
         reporter,
@@ -161,6 +174,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let sampled = Arc::clone(&site);
     tokio::spawn(supervise("history", move || history::keep(Arc::clone(&sampled))));
     Router::new()
+        .route("/v1/session", get(session::show).post(session::begin))
         .route("/v1/status", get(status::status))
         .route("/v1/overview", get(overview::overview))
         .route("/v1/nodes/{node}/safe-to-stop", get(stopping::safe_to_stop))
@@ -187,12 +201,15 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
 
 /// Notes who a request comes from, and refuses it under a name that a loopback port does not have.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
+    if let Err(refusal) = session::resume(&site, &mut request).await {
+        return refusal.into_response();
+    }
     let connection = request.extensions_mut().get_mut::<Connection>().expect("`serve` adds it");
     // Without the check of the Host header, a page of another site could reach a loopback port too.
     connection.exposed |= !site.guarded;
-    let from = connection.address;
-    let client =
-        Client { from, trace: None, background: request.headers().contains_key(BACKGROUND) };
+    let (from, incarnation) = (connection.address, connection.certified_incarnation);
+    let background = request.headers().contains_key(BACKGROUND);
+    let client = Client { from, trace: None, background, incarnation };
     request.extensions_mut().insert(client);
     arrival::mark(&mut request);
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
@@ -216,5 +233,5 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
 fn counts_for_quota(path: &str) -> bool {
     let first = path.split('/').nth(1).unwrap_or_default();
     !matches!(first, "" | "livez" | "readyz" | "startupz" | "metrics" | "commands" | "page")
-        && !matches!(path, "/v1/status" | "/v1/overview" | "/favicon.ico")
+        && !matches!(path, "/v1/status" | "/v1/overview" | "/v1/session" | "/favicon.ico")
 }

@@ -6,7 +6,9 @@ use crate::health::ANSWER_MAX;
 use api::{IdCounts, Status};
 use axum::extract::State;
 use axum::http::header;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use kit::Denied;
 use runtime::Metrics;
 use runtime::metrics::{BOUNDS_US, Histogram};
 use runtime::usage;
@@ -16,7 +18,12 @@ use std::sync::Arc;
 
 const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-pub(crate) async fn all(State(site): State<Arc<Site>>) -> Response {
+pub(crate) async fn all(State(site): State<Arc<Site>>, head: Parts) -> Response {
+    if site.metrics_need_login
+        && let Err(denied) = authorize(&site, &head).await
+    {
+        return denied.into_response();
+    }
     let mut page = Page::default();
     for (name, kind, help, value) in crate::process::facts(site.since_ms) {
         Page::sample(page.family(name, kind, help), name, &[], value);
@@ -45,6 +52,13 @@ pub(crate) async fn all(State(site): State<Arc<Site>>) -> Response {
     }
     let services = site.service_metrics.text(site.nodes[0].node().0);
     ([(header::CONTENT_TYPE, FORMAT)], page.finish() + &services).into_response()
+}
+
+/// This does not ask the node's thread, so the metrics can still tell that it hangs.
+async fn authorize(site: &Site, head: &Parts) -> Result<(), Denied> {
+    let context = site.context.as_ref().ok_or(Denied::Login)?.with_authority("monitor");
+    let caller = context.login_request(&head.headers, &head.extensions).await?;
+    context.authorize(&caller, &kit::metrics::READ, "*")
 }
 
 /// The page as it grows: per metric its description and its samples, since those of all nodes must

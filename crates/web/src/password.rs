@@ -60,7 +60,7 @@ pub(crate) enum Login {
     /// A user and its password; `certified` if it has a certificate besides. `alias` is the name
     /// that came with the cluster's password, if that is not `default`.
     Password { user: Bytes, password: Bytes, certified: bool, alias: Option<Bytes> },
-    /// Whom its certificate names.
+    /// Whom its certificate, its session or a trusted proxy names.
     Certificate(Bytes),
 }
 
@@ -99,6 +99,7 @@ impl Login {
         let user = matches!(self, Login::Certificate(_)).then(|| self.user());
         Visitor {
             user,
+            incarnation: client.incarnation,
             anonymous,
             http: true,
             background: client.background,

@@ -112,7 +112,8 @@ async fn serve(stream: Box<dyn Stream>, connection: Connection, router: Router, 
         if let Some(host) = host {
             request.headers_mut().entry(header::HOST).or_insert(host);
         }
-        request.extensions_mut().insert(connection.clone());
+        let forwarded = connection.forwarded(request.headers_mut());
+        request.extensions_mut().insert(forwarded);
         let route = |request| -> Later<Response> {
             Box::pin(router.call(request).map(IntoResponse::into_response))
         };

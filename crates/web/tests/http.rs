@@ -33,6 +33,8 @@ impl Web {
                 let connection = kit::Connection {
                     address,
                     certified_user: None,
+                    certified_incarnation: None,
+                    proxies: None,
                     exposed,
                     tls: false,
                     client: Default::default(),

@@ -37,7 +37,7 @@ pub const SERVICE: Service = Service {
             "With 0 it sends none.",
         ],
     }],
-    actions: &[requests::TOP, requests::KILL],
+    actions: &[requests::TOP, requests::KILL, kit::metrics::READ],
     commands: &[top::TOP],
     tab: Some(Tab {
         id: "availability",

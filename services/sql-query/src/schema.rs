@@ -249,7 +249,8 @@ pub struct Check {
 }
 
 /// The users who have written a view or a stored program, or have chosen whom it runs as. The
-/// cluster's administrators are left out, because they lack no right.
+/// cluster's administrators are left out, because they lack no right. Each is a name, a space and the
+/// number of that user's creation, so that a later user of the same name does not count.
 pub type Authors = std::collections::BTreeSet<String>;
 
 /// The definition of a view.

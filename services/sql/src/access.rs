@@ -279,17 +279,33 @@ impl Access {
         if let Some(caller) = &self.caller
             && !self.users.recent(caller).of(caller).is_some_and(|it| it.user.administrator)
         {
-            authors.insert(self.account_name());
+            // No user has the highest number.
+            let creation =
+                self.context.users().creation(&caller.user).filter(|_| !self.is_deleted());
+            authors.insert(format!("{} {}", self.account_name(), creation.unwrap_or(u64::MAX)));
         }
         authors
     }
 
+    /// An author's name, and whether the user who has that name now is that author.
+    fn identify<'a>(&self, author: &'a str) -> (&'a str, bool) {
+        let Some((name, creation)) = author.split_once(' ') else { return (author, true) };
+        (
+            name,
+            creation
+                .parse()
+                .is_ok_and(|it| self.context.users().creation(name.as_bytes()) == Some(it)),
+        )
+    }
+
     /// All users who need a permission of another service, beginning with this one.
     pub fn callers(&self) -> Vec<Caller> {
-        let author = |name: &String| {
+        let author = |author: &String| {
             // No user has this incarnation, so an author who was deleted has no permissions.
-            let incarnation = self.context.users().incarnation(name.as_bytes()).unwrap_or(u64::MAX);
-            Caller { user: name.clone().into(), incarnation, address: self.address() }
+            let name = author.split(' ').next().unwrap_or_default();
+            let incarnation = self.context.users().incarnation(name.as_bytes());
+            let incarnation = incarnation.filter(|_| self.identify(author).1).unwrap_or(u64::MAX);
+            Caller { user: name.to_owned().into(), incarnation, address: self.address() }
         };
         self.caller.iter().cloned().chain(self.authors.iter().map(author)).collect()
     }
@@ -297,10 +313,16 @@ impl Access {
     /// An author who may not change users in this user's name, not even this user's password.
     pub fn limiting_author(&self) -> Option<&str> {
         let own = self.account_name();
-        self.authors.iter().map(String::as_str).filter(|name| *name != own).find(|name| {
-            let all = self.users.recent_for(name);
-            !all.get(name).is_some_and(|it| it.user.enabled && it.user.administrator)
-        })
+        let is_administrator = |name: &str| {
+            self.users
+                .recent_for(name)
+                .get(name)
+                .is_some_and(|it| it.user.enabled && it.user.administrator)
+        };
+        let mut authors = self.authors.iter().map(|author| self.identify(author));
+        let limits =
+            |(name, exists): &(&str, bool)| !exists || *name != own && !is_administrator(name);
+        authors.find(limits).map(|(name, _)| name)
     }
 
     pub fn user(&self) -> &str {

@@ -175,6 +175,7 @@ pub const SERVICE: Service = Service {
     }),
     openapi: include_str!("openapi.json"),
     commands: &[cli::SQL],
+    secrets: ::replication::replica::SECRETS,
     restore: restore::RULES,
     producers: Some(|snapshot| {
         let mut producers = ::replication::changefeed::producers(snapshot)?;

@@ -11,6 +11,7 @@ use handle::db::Database;
 use handle::peers::Transport;
 use handle::{Later, World};
 use kit::metrics::Registry;
+use kit::secrets::Secrets;
 use kit::{Action, Caller, Connection, Credentials, Denied, Hooks, Service};
 use resources::{Resources, Running};
 use state::users::DEFAULT;
@@ -40,6 +41,8 @@ pub struct Access {
     pub password: Option<Bytes>,
     /// A key that all nodes share, from which unknown users get their SCRAM salts.
     pub salt_key: ring::hmac::Key,
+    /// What seals the secrets that are stored.
+    pub secrets: Secrets,
 }
 
 /// One node's side of the kit.
@@ -174,6 +177,10 @@ impl kit::Host for NodeHost {
         &self.users
     }
 
+    fn secrets(&self) -> Secrets {
+        self.access.secrets.clone()
+    }
+
     fn resources(&self) -> &Resources {
         &self.resources
     }
@@ -211,6 +218,7 @@ impl kit::Host for NodeHost {
     fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>> {
         let (user, proof) = self.claim(connection, with);
         let anonymous = anonymous(connection);
+        let only = connection.certified_incarnation.filter(|_| matches!(proof, Proof::Certificate));
         let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
         let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
         let caller = Caller { user, incarnation: u64::MAX, address: connection.address };
@@ -221,7 +229,10 @@ impl kit::Host for NodeHost {
                 let login =
                     attempt.accounts.locked().login(client, &caller.user, &proof, anonymous);
                 match login {
-                    Login::Accepted(incarnation) => return Ok(Caller { incarnation, ..caller }),
+                    Login::Accepted(incarnation) => {
+                        let caller = Caller { incarnation, ..caller };
+                        return caller.of_incarnation(only.unwrap_or(incarnation));
+                    }
                     Login::Refused => return Err(Denied::Login),
                     Login::Pending if began.elapsed() > LOGIN_MAX => {
                         return Err(Denied::Unavailable);
@@ -396,6 +407,6 @@ impl adapter::Node for LocalNode {
     }
 }
 
-pub(super) fn wall_clock() -> Duration {
+pub(crate) fn wall_clock() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

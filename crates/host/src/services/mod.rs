@@ -24,6 +24,7 @@ mod usage;
 mod users;
 
 pub use host::Access;
+pub(crate) use host::wall_clock;
 pub use logins::LoginQueues;
 pub use nodes::Advertised;
 pub use port::{Arrival, Port};

@@ -2,10 +2,12 @@
 
 use super::socket::Socket;
 use base::Bytes;
+use kit::proxy::Proxies;
 use kit::{Connection, Listener, Stream, StreamHandler};
 use resources::connections::{Share, Slot};
 use resources::{Resources, tasks};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
@@ -36,14 +38,21 @@ pub struct Arrival {
     pub exposed: bool,
     /// Whether it speaks TLS.
     pub tls: bool,
+    /// The proxies in front of its port.
+    pub proxies: Arc<Proxies>,
 }
 
 impl Port {
     /// Accepts clients without TLS.
-    pub async fn accept(self, listener: TcpListener, handler: StreamHandler, keepalive_s: u64) {
+    pub async fn accept(
+        self,
+        (listener, proxies): (TcpListener, Arc<Proxies>),
+        handler: StreamHandler,
+        keepalive_s: u64,
+    ) {
         let exposed = !listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
         loop {
-            let (stream, address) = match listener.accept().await {
+            let (mut stream, address) = match listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "a client could not be accepted");
@@ -55,10 +64,20 @@ impl Port {
                 continue; // The client has already gone.
             }
             let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-            let arrival = Arrival { address, certified_user: None, exposed, tls: false };
             // Tasks do not start in the order of their clients' arrival.
             let (slot, port, handler) = (self.admit(), self.clone(), handler.clone());
-            tokio::spawn(async move { port.serve(slot, stream, |it| it, arrival, handler).await });
+            let proxies = Arc::clone(&proxies);
+            tokio::spawn(async move {
+                // A client that is refused needs no address, and must not wait without a slot.
+                let client = match slot {
+                    Some(_) => proxies.client_of(&mut stream, address).await,
+                    None => Ok(address),
+                };
+                let Ok(address) = client else { return };
+                let arrival =
+                    Arrival { address, certified_user: None, exposed, tls: false, proxies };
+                port.serve(slot, stream, |it| it, arrival, handler).await;
+            });
         }
     }
 
@@ -78,7 +97,7 @@ impl Port {
         arrival: Arrival,
         handler: StreamHandler,
     ) {
-        let Arrival { address, certified_user, exposed, tls } = arrival;
+        let Arrival { address, certified_user, exposed, tls, proxies } = arrival;
         let Some(slot) = slot else {
             let refuse = async {
                 stream.write_all(self.listener.refusal).await?;
@@ -90,8 +109,15 @@ impl Port {
         let client = self.resources.client(self.listener.name, address).in_slot(&slot);
         let socket = Socket::new(stream, client.clone());
         let client = client.watched_by(socket.hang_up_probe(tcp));
-        let connection =
-            Connection { address, certified_user, exposed, tls, client: client.clone() };
+        let connection = Connection {
+            address,
+            certified_user,
+            certified_incarnation: None,
+            exposed: exposed || proxies.exist(),
+            proxies: Some(proxies).filter(|it| it.exist()),
+            tls,
+            client: client.clone(),
+        };
         tokio::select! {
             biased;
             _ = tasks::contain("a connection", handler(Box::new(socket), connection)) => {}

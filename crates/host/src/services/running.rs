@@ -3,6 +3,7 @@
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
 use super::{Port, Threads, usage};
+use crate::proxies::ByListener;
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use axum::Router;
 use kit::cli::report::{Exit, Failed};
@@ -42,6 +43,8 @@ pub struct Start<'a> {
     pub sockets: Sockets,
     /// The ports with TLS.
     pub tls: Option<tls::Setup>,
+    /// The proxies in front of the ports.
+    pub proxies: ByListener,
     /// The addresses that clients are told instead of the bound ones.
     pub advertised: Advertised,
     /// The parent of the services' directories.
@@ -107,7 +110,7 @@ impl std::fmt::Debug for Running {
 
 fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed> {
     let Start { server, all, access, sockets, tls, advertised, directory, dev, .. } = start;
-    let Start { mut settings, web, connections, connections_max, keepalive_s, .. } = start;
+    let Start { mut settings, web, connections, connections_max, keepalive_s, proxies, .. } = start;
     let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
     let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let listeners = Listeners {
@@ -126,9 +129,14 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let host = NodeHost::new(server, all, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
-    book.into_iter().for_each(|book| crate::users::usage::report(book, host.metrics()));
+    let mut http = Router::new();
+    if let Some(book) = book {
+        crate::users::usage::report(Arc::clone(&book), host.metrics());
+        let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "secrets");
+        http = crate::secrets::start(context, book, server.cluster(), tasks);
+    }
 
-    let (mut http, mut grpc, mut handlers) = (Router::new(), Router::new(), BTreeMap::new());
+    let (mut grpc, mut handlers) = (Router::new(), BTreeMap::new());
     let mut preambles = BTreeMap::new();
     for service in all {
         let settings = settings.remove(service.name).unwrap_or_default();
@@ -150,7 +158,11 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
         let listener = listener.map_err(|error| failed(&format!("cannot serve {name}"), error))?;
         let handler = Arc::clone(&handlers[name]);
-        tasks.spawn(ports[name].clone().accept(listener, handler, keepalive_s));
+        tasks.spawn(ports[name].clone().accept(
+            (listener, proxies.plain(name)),
+            handler,
+            keepalive_s,
+        ));
     }
     let Some(tls) = tls else { return Ok(host) };
     let config = |(name, listen): (&&str, &SocketAddr)| {
@@ -165,7 +177,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
             name if name == HTTP.name || name == GRPC.name => (Protocol::Http, service()),
             _ => (Protocol::Other, service()),
         };
-        ListenerConfig { protocol, listen: *listen, handler }
+        ListenerConfig { protocol, listen: *listen, handler, proxies: proxies.tls(name) }
     };
     let configs = tls.listeners.iter().map(config).collect();
     tls::start(tls.files, configs, tls.options, tasks)

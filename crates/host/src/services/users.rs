@@ -1,7 +1,7 @@
 //! The users as services see them: verifiers, access keys, and changes through the Redis gateway.
 
 use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, anonymous, redis_world};
-use crate::users::{seal, usage};
+use crate::users::{access_keys, seal, usage};
 use api::{Call, Consistency, Reply};
 use base::Bytes;
 use handle::Later;
@@ -80,7 +80,7 @@ impl NodeUsers {
                 resp_client::Error::Refused { message, .. } => UserError::Refused(message),
                 error => UserError::Unavailable(error.to_string()),
             })?;
-        self.catch_up().await;
+        self.read_again().await;
         Ok(answer)
     }
 
@@ -109,12 +109,12 @@ impl NodeUsers {
                 return Err(UserError::Unavailable("the cluster did not answer; try again".into()));
             }
         }
-        self.catch_up().await;
+        self.read_again().await;
         Ok(())
     }
 
-    /// Waits until this node knows the changes that it has made.
-    async fn catch_up(&self) {
+    /// Waits until this node knows the changes that have been made so far.
+    async fn read_again(&self) {
         if let Some(book) = &self.0.access.policy.book {
             let (ticket, began) = (book.read_again(), tokio::time::Instant::now());
             while !book.has_read(ticket) && began.elapsed() < LOGIN_MAX {
@@ -167,6 +167,9 @@ impl Shared {
                 self.dev && id == DEV_KEY.0 && accounts.is_open(DEFAULT, AnonymousAccess::Usual);
             Some((accounts.user(DEFAULT).filter(|_| open)?, DEV_KEY.1.to_owned()))
         })?;
+        drop(accounts);
+        // The node reports a secret that it cannot open when it reads the users.
+        let secret = self.access.secrets.keys().open(&secret, &access_keys::purpose(&id)).ok()?;
         Some(AccessKey { id, secret, user: user.name.clone(), incarnation: user.incarnation })
     }
 }
@@ -206,6 +209,15 @@ impl kit::Users for NodeUsers {
 
     fn incarnation(&self, user: &[u8]) -> Option<u64> {
         self.0.accounts.locked().user(user).map(|user| user.incarnation)
+    }
+
+    fn creation(&self, user: &[u8]) -> Option<u64> {
+        self.0.access.policy.book.as_ref()?.with_creation(user, |_, creation| creation)
+    }
+
+    fn catch_up(&self) -> Later<()> {
+        let users = self.clone();
+        Box::pin(async move { users.read_again().await })
     }
 
     fn has_quotas(&self) -> bool {

@@ -57,10 +57,14 @@ impl TlsListener {
         }
     }
 
-    async fn attend(&self, stream: TcpStream, from: SocketAddr, slot: Slot) -> io::Result<()> {
+    async fn attend(&self, mut stream: TcpStream, from: SocketAddr, slot: Slot) -> io::Result<()> {
         let local = runtime::prepare_socket(&stream, self.options.keepalive_s)?;
-        let (outside, handler) = tokio::select! {
-            greeted = timeout(HANDSHAKE_MAX, self.greet(stream)) => greeted??,
+        let greet = async {
+            let client = self.config.proxies.client_of(&mut stream, from).await?;
+            Ok::<_, io::Error>((client, self.greet(stream).await?))
+        };
+        let (from, (outside, handler)) = tokio::select! {
+            greeted = timeout(HANDSHAKE_MAX, greet) => greeted??,
             () = slot.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
         };
         let visitor = self.visitor(&outside, from);
@@ -71,7 +75,8 @@ impl TlsListener {
             Next::Service(port, handler) => {
                 let exposed = !self.config.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
-                let arrival = Arrival { address, certified_user, exposed, tls: true };
+                let proxies = Arc::clone(&self.config.proxies);
+                let arrival = Arrival { address, certified_user, exposed, tls: true, proxies };
                 port.serve(port.admit(), outside, |stream| stream.get_ref().0, arrival, handler)
                     .await;
                 Ok(())

@@ -70,6 +70,8 @@ pub struct ListenerConfig {
     pub listen: SocketAddr,
     /// Who serves its clients.
     pub handler: Handler,
+    /// The proxies in front of it.
+    pub proxies: Arc<kit::proxy::Proxies>,
 }
 
 /// Who serves a client after the handshake.

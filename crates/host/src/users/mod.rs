@@ -1,6 +1,8 @@
 //! What keeps the users of a node current, and checks their passwords.
 
+pub(crate) mod access_keys;
 pub mod seal;
+pub(crate) mod sessions;
 pub(crate) mod sync;
 pub(crate) mod usage;
 
@@ -21,6 +23,10 @@ pub fn throttle() -> Arc<gateway::throttle::Throttle> {
 
 /// The key from which users without verifiers get their SCRAM salts.
 pub fn salt_key(cluster_secret: &str) -> hmac::Key {
+    derive_key(cluster_secret, b"underpin scram salts 1")
+}
+
+fn derive_key(cluster_secret: &str, label: &[u8]) -> hmac::Key {
     let secret = hmac::Key::new(hmac::HMAC_SHA256, cluster_secret.as_bytes());
-    hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&secret, b"underpin scram salts 1").as_ref())
+    hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&secret, label).as_ref())
 }

@@ -1,11 +1,12 @@
 //! The threads that keep a node's [`Book`] of users current. One reloads the users after a change,
 //! one listens for changes, and one hashes passwords. None of them blocks the node's thread.
 
-use super::seal;
+use super::{access_keys, seal};
 use api::watch::{Watch, Watched};
 use api::{Call, Consistency, Reply};
 use base::{Bytes, Failure};
 use gateway::book::{Book, Done, Task};
+use kit::secrets::Secrets;
 use runtime::Cluster;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use state::users::{BUCKET, Incarnations, KEY, Users};
@@ -33,10 +34,15 @@ impl Drop for UserSync {
 }
 
 /// Serves the book from now on; who does what is written to a file, if there is one.
-pub fn start(book: &Arc<Book>, cluster: &Cluster, audit: Option<File>) -> io::Result<UserSync> {
+pub fn start(
+    book: &Arc<Book>,
+    cluster: &Cluster,
+    audit: Option<File>,
+    secrets: Secrets,
+) -> io::Result<UserSync> {
     let user_sync = UserSync(Arc::clone(book));
     let runtime = || Builder::new_current_thread().enable_time().build();
-    let (reader, watcher) = (runtime()?, runtime()?);
+    let (reader, watcher, hasher) = (runtime()?, runtime()?, runtime()?);
     let spawn = |name: &str, work: Box<dyn FnOnce() + Send>| {
         std::thread::Builder::new().name(name.into()).spawn(work).map(drop)
     };
@@ -49,7 +55,7 @@ pub fn start(book: &Arc<Book>, cluster: &Cluster, audit: Option<File>) -> io::Re
         spawn("audit", Box::new(move || write(&to_write, file)))?;
     }
     let to_hash = Arc::clone(book);
-    spawn("passwords", Box::new(move || hash(&to_hash)))?;
+    spawn("passwords", Box::new(move || hash(&to_hash, &secrets, &hasher)))?;
     Ok(user_sync)
 }
 
@@ -126,7 +132,7 @@ fn write(book: &Book, mut file: File) {
     }
 }
 
-fn hash(book: &Book) {
+fn hash(book: &Book, secrets: &Secrets, runtime: &Runtime) {
     while let Some((conn, task)) = book.next_task() {
         match task {
             Task::Prove { password, seals } => {
@@ -134,7 +140,9 @@ fn hash(book: &Book) {
                 book.finish(conn, Done::Proven(found), &password);
             }
             Task::Seal { words, seals } => {
-                book.finish(conn, Done::Sealed(seal::rules(words, seals)), b"");
+                let sealed =
+                    runtime.block_on(access_keys::seal(seal::rules(words, seals), secrets));
+                book.finish(conn, sealed.map_or_else(Done::Refused, Done::Sealed), b"");
             }
         }
     }

@@ -57,6 +57,8 @@ pub fn connection() -> Connection {
     Connection {
         address,
         certified_user: None,
+        certified_incarnation: None,
+        proxies: None,
         exposed: false,
         tls: false,
         client: Default::default(),

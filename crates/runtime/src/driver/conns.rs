@@ -150,6 +150,33 @@ impl Shared {
             }
             return;
         };
+        let proxies = self.world.limits.proxies.get(gateway);
+        let Some(proxies) = proxies.filter(|it| it.includes(address.ip())).cloned() else {
+            return self.begin_conn(core, (stream, address), gateway, slot);
+        };
+        let (shared, mut stream) = (Rc::clone(self), stream);
+        tokio::task::spawn_local(async move {
+            match proxies.client_of(&mut stream, address).await {
+                Ok(client) => {
+                    shared.begin_conn(
+                        &mut shared.core.borrow_mut(),
+                        (stream, client),
+                        gateway,
+                        slot,
+                    );
+                }
+                Err(error) => tracing::debug!(%address, %error, "a proxy has named no client"),
+            }
+        });
+    }
+
+    fn begin_conn(
+        self: &Rc<Self>,
+        core: &mut Core,
+        (stream, address): (TcpStream, SocketAddr),
+        gateway: usize,
+        slot: Option<Slot>,
+    ) {
         let local = match prepare_socket(&stream, self.world.limits.keepalive_s) {
             Ok(local) => local,
             Err(error) => {

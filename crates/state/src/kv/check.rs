@@ -5,7 +5,7 @@ use crate::changes::RowKey;
 use crate::keyspace::limits::{ARGS_OF_COST, COST_MAX, fits};
 use crate::keyspace::sharded::is_sharded;
 use crate::keyspace::{Batch, Bucket, Expiry, Op, When, row};
-use crate::redis;
+use crate::{redis, users};
 use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use base::{Key, Refusal};
 
@@ -51,7 +51,7 @@ pub fn check(batch: &Batch, limits: &Limits) -> Result<(), Refusal> {
         return Err(Refusal::TooCostly { seen: cost, allowed });
     }
     for condition in &batch.conditions {
-        if condition.bucket != crate::keyspace::lock::BUCKET {
+        if ![crate::keyspace::lock::BUCKET, users::BUCKET].contains(&condition.bucket) {
             check_bucket(condition.bucket.of_range().unwrap_or(condition.bucket))?;
         }
         fits("key", condition.key.len(), limits.key_bytes_max)?;
@@ -62,6 +62,7 @@ pub fn check(batch: &Batch, limits: &Limits) -> Result<(), Refusal> {
 fn check_op(bucket: Bucket, op: &Op, limits: &Limits) -> Result<(), Refusal> {
     match (op, bucket.of_range()) {
         (Op::Versions(_), Some(_)) => {}
+        (Op::Versions(_), None) if bucket == users::BUCKET => {}
         _ => check_bucket(bucket)?,
     }
     fits("key", op.longest_key(), limits.key_bytes_max)?;

@@ -44,7 +44,12 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
     let is_new = name != DEFAULT && !users.contains_key(&name);
     let new = || if name == DEFAULT { User::anybody() } else { User::new(&name) };
     let mut user = users.remove(&name).unwrap_or_else(new);
-    for word in &on.args[3..] {
+    let numbered = Incarnations::decode(&row(on, INCARNATIONS_KEY));
+    let mut incarnations = numbered.clone();
+    if is_new {
+        incarnations.begin(name.clone(), &users);
+    }
+    for word in on.args[3..].iter().filter(|word| !incarnations.take(&name, word)) {
         if matches!(word.first(), Some(b'>' | b'<')) {
             return Err(
                 "ERR passwords cannot be hashed here; use ACL SETUSER outside of MULTI and \
@@ -62,9 +67,7 @@ pub(super) fn set(on: &mut Call) -> CommandResult {
             "'",
         ));
     }
-    if is_new {
-        let mut incarnations = Incarnations::decode(&row(on, INCARNATIONS_KEY));
-        incarnations.begin(name.clone(), &users);
+    if incarnations != numbered {
         on.executor.put_value(
             BUCKET,
             INCARNATIONS_KEY,

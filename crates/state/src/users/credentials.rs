@@ -20,13 +20,14 @@ impl User {
         User { seals: hashes.collect(), access_keys: Default::default(), ..self.clone() }
     }
 
-    /// Takes `ID:SECRET`.
+    /// Takes `ID:SECRET`. A secret that its node has sealed is longer than the one that it hides.
     pub(super) fn add_access_key(&mut self, key: &[u8]) -> Result<(), RuleError> {
         let pair = str::from_utf8(key).ok().and_then(|key| key.split_once(':'));
         let (id, secret) = pair.ok_or(RuleError::AccessKey)?;
         let valid = (3..=128).contains(&id.len())
             && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
-            && (8..=128).contains(&secret.len())
+            && (8..=if secret.starts_with("$sealed1$") { 256 } else { 128 })
+                .contains(&secret.len())
             && secret.bytes().all(|byte| byte.is_ascii_graphic());
         if !valid {
             return Err(RuleError::AccessKey);

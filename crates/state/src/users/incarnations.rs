@@ -37,6 +37,28 @@ impl Incarnations {
         self.by_name.insert(name, self.last);
     }
 
+    /// The rule of `ACL SETUSER` with which a restore gives a user its number back. Grants to the
+    /// user are bound to that number.
+    pub fn rule(&self, name: &[u8]) -> String {
+        format!("incarnation:{}:{}", self.of(name).unwrap_or(0), self.last)
+    }
+
+    /// Applies such a rule, and returns whether the word is one.
+    pub fn take(&mut self, name: &Bytes, word: &[u8]) -> bool {
+        let numbers = str::from_utf8(word).ok().and_then(|it| it.strip_prefix("incarnation:"));
+        let parse = |digits: &str| digits.parse::<u32>().ok().map(u64::from);
+        let numbers = numbers.and_then(|it| it.split_once(':'));
+        let Some((own, last)) = numbers.and_then(|it| parse(it.0).zip(parse(it.1))) else {
+            return false;
+        };
+        self.last = self.last.max(last).max(own);
+        match own {
+            0 => self.by_name.remove(name),
+            _ => self.by_name.insert(name.clone(), own),
+        };
+        true
+    }
+
     /// Their row.
     pub fn encode(&self) -> Bytes {
         let mut row = self.last.to_string().into_bytes();

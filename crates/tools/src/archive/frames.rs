@@ -22,6 +22,12 @@ const COMPRESSION_LEVEL: i32 = 3;
 /// The content of a key file.
 pub struct Secret(Vec<u8>);
 
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Secret(..)")
+    }
+}
+
 /// Writes or reads the frames of one file.
 pub struct Framer {
     name: String,
@@ -45,6 +51,14 @@ impl Secret {
         Ok(Secret(bytes.trim_ascii_end().to_vec()))
     }
 
+    /// The key of one file. `id` is random, and `label` names the kind of file.
+    pub fn key(&self, id: u128, label: &[u8]) -> LessSafeKey {
+        let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, &id.to_le_bytes()).extract(&self.0);
+        let labels = [label];
+        let expanded = extracted.expand(&labels, &AES_256_GCM);
+        LessSafeKey::new(UnboundKey::from(expanded.expect("a key is short enough")))
+    }
+
     /// Whether its file was mostly white space, which is no part of the key.
     pub fn is_weak(&self) -> bool {
         self.0.len() < SECRET_BYTES_MIN / 2
@@ -55,12 +69,7 @@ impl Framer {
     /// `id` is random, and no other file has it. `is_encrypted` is what the file says of itself.
     pub fn new(name: &str, id: u128, is_encrypted: bool, secret: Option<&Secret>) -> Framer {
         let context = [name.as_bytes(), &id.to_le_bytes(), &[is_encrypted.into()]].concat();
-        let key = secret.map(|secret| {
-            let extracted =
-                hkdf::Salt::new(hkdf::HKDF_SHA256, &id.to_le_bytes()).extract(&secret.0);
-            let expanded = extracted.expand(&[b"underpin archive 1"], &AES_256_GCM);
-            LessSafeKey::new(UnboundKey::from(expanded.expect("a key is short enough")))
-        });
+        let key = secret.map(|secret| secret.key(id, b"underpin archive 1"));
         Framer { name: name.to_owned(), context, is_encrypted, key }
     }
 
@@ -135,7 +144,8 @@ pub fn is_damage(failed: &Failed) -> bool {
     failed.exit == Exit::No
 }
 
-fn nonce(offset: u64) -> Nonce {
+/// The nonce for a number that is used only once with its key.
+pub fn nonce(offset: u64) -> Nonce {
     let mut nonce = [0; 12];
     nonce[..8].copy_from_slice(&offset.to_le_bytes());
     Nonce::assume_unique_for_key(nonce)

@@ -20,7 +20,7 @@
 
 mod archiver;
 mod catalog;
-mod frames;
+pub(crate) mod frames;
 mod inspect;
 mod layers;
 mod location;
@@ -94,6 +94,10 @@ pub struct Restore {
     /// point of --time; `archive list --transactions` shows the numbers
     #[arg(long, value_name = "NUMBER", requires = "only")]
     before: Option<NonZeroU64>,
+    /// Leave out access keys and the passwords of replication sources, as is needed if the cluster
+    /// lacks the key that has sealed them
+    #[arg(long, conflicts_with = "only")]
+    without_secrets: bool,
     #[command(flatten)]
     only: Only,
     #[command(flatten)]

@@ -12,11 +12,13 @@ use super::{LATEST, Restore, TransactionLog, show_time};
 use crate::backup::file::{Part, SLICE, TOMBSTONE, UNREADABLE, USERS};
 use crate::backup::journal::Journal;
 use crate::backup::keys::{Block, Saved};
+use crate::backup::secrets::Secrets;
 use crate::backup::target::{Contents, Item, Mode, Origin, Source, Stage, Target, compare};
 use crate::backup::{Hooks, StartNode};
 use base::Bytes;
 use client::Options;
 use cmdline::Done;
+use cmdline::session::Session;
 use kit::backup::Rows;
 use kit::cli::report::{Exit, Failed, put};
 use kit::extract::TemporaryNode;
@@ -70,16 +72,23 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
         Some(FINISHING) => Mode::Resume(Stage::Finishing),
         Some(_) => Mode::Resume(Stage::Stored),
     };
+    let (point, without_secrets) =
+        (|| PointSource::new(&archive, &state, hooks), args.without_secrets);
+    if !without_secrets {
+        let mut secrets = Secrets::new(hooks, !args.connect.without_users);
+        secrets.note_all(&mut point())?;
+        secrets.check(&Session::new(options.clone()))?;
+    }
     let rest = (args.connect.tree(&options)?, !args.connect.without_users);
     let (mut target, comparison) = Target::open(options, hooks, rest, (mode, Origin::Archive))?;
-    let point = || PointSource::new(&archive, &state, hooks);
     let kept = target.prepare(comparison, &mut |it| compare(it, &mut point()))?;
     let mut buckets = state.point.buckets.clone();
     buckets.retain(|bucket| !hooks.leaves_out(&bucket.name));
     let has_users = state.catalog.keys().any(|name| matches!(name, Name::Part { kind: USERS, .. }));
     let mut source = point();
     (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
-    let contents = Contents { buckets, has_users, size: size(&state), is_temporary: false };
+    let contents =
+        Contents { buckets, has_users, size: size(&state), is_temporary: false, without_secrets };
     target.load(&mut source, &contents, kept)?;
     Saved::except(source.left_out).whole()
 }

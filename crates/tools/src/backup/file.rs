@@ -11,8 +11,10 @@
 //! noticed, and nothing of such a file is taken for good. The last block says how much there is.
 //!
 //! The number in the first line is the format's. A newer version reads all older ones; an older one says
-//! that it is too old.
+//! that it is too old. Format 5 is format 4 with a [`Cipher`], whose id of 16 bytes follows that line.
 
+use super::cipher::Cipher;
+use crate::archive::frames::Secret;
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
@@ -23,6 +25,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 
 const MAGIC: &str = "UNDERPIN BACKUP ";
 const FORMAT: u8 = 4;
+const ENCRYPTED_FORMAT: u8 = 5;
 /// No block of any format is longer.
 const BLOCK_BYTES_MAX: u32 = 160 << 20;
 /// Longer bodies are written in pieces.
@@ -435,6 +438,7 @@ pub struct Output {
     /// A file can be gone back in; a pipe can't.
     file: BufWriter<File>,
     seekable: bool,
+    cipher: Option<Cipher>,
     at: Place,
 }
 
@@ -447,16 +451,28 @@ pub struct Place {
 }
 
 impl Output {
-    /// Begins a backup.
-    pub fn begin(file: File, seekable: bool, head: &Part) -> io::Result<Output> {
+    /// Begins a backup, which is encrypted if there is a secret.
+    pub fn begin(
+        file: File,
+        seekable: bool,
+        secret: Option<&Secret>,
+        head: &Part,
+    ) -> io::Result<Output> {
+        let id = uuid::Uuid::new_v4().as_u128();
         let mut output = Output {
             file: BufWriter::with_capacity(1 << 20, file),
             seekable,
+            cipher: secret.map(|secret| Cipher::new(secret, id)),
             at: Place::default(),
         };
-        let magic = format!("{MAGIC}{FORMAT}\n");
-        output.file.write_all(magic.as_bytes())?;
-        output.at.bytes = magic.len() as u64;
+        let start = match secret {
+            None => format!("{MAGIC}{FORMAT}\n").into_bytes(),
+            Some(_) => {
+                [format!("{MAGIC}{ENCRYPTED_FORMAT}\n").as_bytes(), &id.to_le_bytes()].concat()
+            }
+        };
+        output.file.write_all(&start)?;
+        output.at.bytes = start.len() as u64;
         output.put(head)?;
         Ok(output)
     }
@@ -477,6 +493,8 @@ impl Output {
     }
 
     fn put_block(&mut self, body: &[u8]) -> io::Result<()> {
+        let sealed = self.cipher.as_mut().map(|cipher| cipher.seal(self.at.blocks, body));
+        let body = sealed.as_deref().unwrap_or(body);
         self.file.write_all(&(body.len() as u32).to_le_bytes())?;
         self.file.write_all(&checksum(self.at.blocks, body).to_le_bytes())?;
         self.file.write_all(body)?;
@@ -525,6 +543,9 @@ fn checksum(number: u64, body: &[u8]) -> u32 {
 /// Reads a backup.
 pub struct Input<R> {
     from: BufReader<R>,
+    /// The id of an encrypted file.
+    id: Option<u128>,
+    cipher: Option<Cipher>,
     blocks: u64,
     bytes: u64,
     /// Where the last part began.
@@ -540,25 +561,44 @@ impl<R: Read> Input<R> {
         let mut line = [0; MAGIC.len() + 2];
         let read = from.read_exact(&mut line);
         let number = line.strip_prefix(MAGIC.as_bytes()).filter(|_| read.is_ok());
-        match number {
-            Some([b'1'..=b'4', b'\n']) => {}
+        let id = match number {
+            Some([b'1'..=b'4', b'\n']) => None,
+            Some(b"5\n") => {
+                let mut id = [0; 16];
+                from.read_exact(&mut id).map_err(|_| "was cut short in its first bytes")?;
+                Some(u128::from_le_bytes(id))
+            }
             Some(number) => {
                 let number = String::from_utf8_lossy(number).trim().to_owned();
                 return Err(format!(
-                    "is of format {number}, and this version reads up to {FORMAT}: restore it with a newer one"
+                    "is of format {number}, and this version reads up to {ENCRYPTED_FORMAT}: restore it with a newer one"
                 ));
             }
             None => return Err("is not an Underpin backup".into()),
-        }
-        let bytes = line.len() as u64;
+        };
+        let bytes = line.len() as u64 + id.map_or(0, |_| 16);
         Ok(Input {
             from,
+            id,
+            cipher: None,
             blocks: 0,
             bytes,
             last_place: String::new(),
             totals: Totals::default(),
             ended: false,
         })
+    }
+
+    /// Takes the secret, which must be given exactly if the backup is encrypted. Otherwise a forged
+    /// file could pass for an encrypted one. Call it before the first block is read.
+    pub fn unlock(&mut self, secret: Option<&Secret>) -> Result<(), &'static str> {
+        self.cipher = match (self.id, secret) {
+            (Some(id), Some(secret)) => Some(Cipher::new(secret, id)),
+            (None, None) => None,
+            (Some(_), None) => return Err("is encrypted; name its key with --key-file"),
+            (None, Some(_)) => return Err("is not encrypted; leave --key-file out"),
+        };
+        Ok(())
     }
 
     /// Bytes so far.
@@ -625,6 +665,12 @@ impl<R: Read> Input<R> {
         let seen = checksum(self.blocks, &body);
         if seen != expected {
             return Err(format!("is damaged {at}: checksum {seen:08x}, expected {expected:08x}"));
+        }
+        if let Some(cipher) = &self.cipher {
+            body = cipher.open(self.blocks, body).ok_or_else(|| match self.blocks {
+                0 => "was encrypted with another key than that of --key-file".to_owned(),
+                _ => format!("has been tampered with {at}"),
+            })?;
         }
         self.blocks += 1;
         self.bytes += 8 + u64::from(length);

@@ -28,6 +28,7 @@ pub struct Hooks {
     left_out: Vec<&'static Whole>,
     producers: Vec<Producers>,
     kinds: Vec<&'static Kind>,
+    secrets: Vec<&'static kit::secrets::Row>,
 }
 
 #[derive(Debug)]
@@ -65,13 +66,20 @@ impl Hooks {
         let backups = declared(services).into_iter().map(hook).collect();
         let producers = services.iter().filter_map(|service| service.producers).collect();
         let kinds = services.iter().filter_map(|service| service.extract).collect();
-        Hooks { backups, rules, left_out, producers, kinds }
+        let secrets = services.iter().flat_map(|service| service.secrets).collect();
+        Hooks { backups, rules, left_out, producers, kinds, secrets }
     }
 
     /// The flags that are set.
     pub(crate) fn set_flags(&self) -> Vec<&'static str> {
         let of_backups = self.backups.iter().filter(|it| !it.is_wanted).map(|it| it.backup.flag);
         of_backups.chain(self.left_out.iter().map(|whole| whole.flag)).collect()
+    }
+
+    /// The rows of this bucket that may have a secret, unless it is left out.
+    pub(crate) fn secrets_in(&self, bucket: &str) -> Vec<&'static kit::secrets::Row> {
+        let rows = self.secrets.iter().filter(|row| row.bucket.name() == bucket);
+        rows.filter(|_| !self.leaves_out(bucket)).copied().collect()
     }
 
     /// What reads the services' producers.

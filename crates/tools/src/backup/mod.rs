@@ -9,6 +9,7 @@
 mod absent;
 mod batches;
 pub(crate) mod buckets;
+mod cipher;
 mod claim;
 mod concurrent;
 pub(crate) mod cut;
@@ -30,6 +31,7 @@ mod paused;
 mod remainder;
 mod restore;
 pub(crate) mod rows;
+pub(crate) mod secrets;
 mod sliced;
 mod snapshot;
 pub(crate) mod snapshot_read;
@@ -39,6 +41,7 @@ mod tree_restore;
 mod tree_stats;
 mod users;
 
+use crate::archive::frames::Secret;
 pub(crate) use claim::transact;
 use client::{Client, Command, Options};
 use cmdline::Done;
@@ -72,6 +75,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub struct Args {
     /// The backup file to write, or - for stdout
     file: PathBuf,
+    /// A file with at least 32 random bytes, with which the backup is encrypted
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -92,6 +98,15 @@ pub struct Restore {
     /// data, schemas or jobs
     #[arg(long, conflicts_with = "only")]
     merge: bool,
+    /// The file with which the backup was encrypted
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+    #[arg(skip)]
+    secret: std::cell::OnceCell<Secret>,
+    /// Leave out access keys and the passwords of replication sources, as is needed if the cluster
+    /// lacks the key that has sealed them
+    #[arg(long, conflicts_with = "only")]
+    without_secrets: bool,
     #[command(flatten)]
     only: Only,
     #[command(flatten)]
@@ -178,6 +193,11 @@ fn written(error: io::Error) -> Failed {
 
 /// Writes a backup.
 pub fn run(args: &Args, hooks: &Hooks) -> Done {
+    let secret = args.key_file.as_deref().map(Secret::read).transpose()?;
+    if secret.as_ref().is_some_and(Secret::is_weak) {
+        return Err(Failed::new(Exit::Usage, "the key file is mostly white space")
+            .help("make one: openssl rand -hex 32 > FILE"));
+    }
     let options = args.connect.options()?;
     let mut client = Client::new(options.clone());
     let head = head(&mut client)?;
@@ -197,7 +217,7 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         {
             say(&format!("warning: others may be able to read the backup: {error}"));
         }
-        let output = Output::begin(stdout, false, &head).map_err(written)?;
+        let output = Output::begin(stdout, false, secret.as_ref(), &head).map_err(written)?;
         let (totals, _, saved) = save(args, hooks, &options, output)?;
         say(&told(totals));
         return saved.whole();
@@ -214,7 +234,7 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         .mode(0o600)
         .open(&partial.0)
         .map_err(|error| Failed::file("write", &partial.0, &error))?;
-    let output = Output::begin(file, true, &head).map_err(written)?;
+    let output = Output::begin(file, true, secret.as_ref(), &head).map_err(written)?;
     let (totals, bytes, saved) = save(args, hooks, &options, output)?;
     let folder = args.file.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
     std::fs::rename(&partial.0, &args.file)

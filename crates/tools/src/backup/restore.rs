@@ -6,10 +6,13 @@ use super::file::{Input, Part, SLICE, Totals, count_keys};
 use super::journal::{DAY, Journal};
 use super::merge::{Comparison, check_finished};
 use super::only::StartNode;
+use super::secrets::Secrets;
 use super::target::{Contents, Item, Mode, Origin, Source, Stage, Target, compare};
-use super::{Hooks, Restore, told};
+use super::{Hooks, Restore, told, users};
+use crate::archive::frames::Secret;
 use cmdline::Done;
 use cmdline::progress::Progress;
+use cmdline::session::Session;
 use kit::cli::report::{Exit, Failed, put, say};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -36,19 +39,23 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode) -> Done {
     let Some(size) = first.metadata().ok().filter(|it| it.is_file()).map(|it| it.len()) else {
         return restore_stream(args, hooks, start_node, first);
     };
-    let contents = check(args, hooks, &mut open(path, hooks, first)?.input, Some(size))?;
+    let (contents, mut secrets) =
+        check(args, hooks, &mut open(args, hooks, first)?.input, Some(size))?;
     if args.check {
         return Ok(());
     }
-    let head = open(path, hooks, file()?)?.head()?;
+    let head = open(args, hooks, file()?)?.head()?;
     if args.only.is_given() {
-        let source = &mut open(path, hooks, file()?)?;
+        let source = &mut open(args, hooks, file()?)?;
         return restore_one(args, hooks, start_node, &head, (source, Some(size)));
+    }
+    if !args.without_secrets {
+        secrets.check(&Session::new(args.connect.options()?))?;
     }
     let (mut target, comparison, position) = open_target(args, hooks, &head)?;
     let kept =
-        target.prepare(comparison, &mut |it| compare(it, &mut open(path, hooks, file()?)?))?;
-    target.load(&mut open(path, hooks, file()?)?.at(position), &contents, kept)
+        target.prepare(comparison, &mut |it| compare(it, &mut open(args, hooks, file()?)?))?;
+    target.load(&mut open(args, hooks, file()?)?.at(position), &contents, kept)
 }
 
 fn restore_one(
@@ -90,18 +97,19 @@ fn open_target<'a>(
 
 /// A stream can be read only once, so what the comparison reads is kept in a temporary file.
 fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: impl Read) -> Done {
-    let (path, contents, mut beginning) = (&args.file, Contents::default(), Vec::new());
+    let contents = Contents { without_secrets: args.without_secrets, ..Contents::default() };
+    let mut beginning = Vec::new();
     if args.check {
-        return check(args, hooks, &mut open(path, hooks, stream)?.input, None).map(drop);
+        return check(args, hooks, &mut open(args, hooks, stream)?.input, None).map(drop);
     }
-    let head = open(path, hooks, Tee { from: &mut stream, to: &mut beginning })?.head()?;
+    let head = open(args, hooks, Tee { from: &mut stream, to: &mut beginning })?.head()?;
     let mut stream = beginning.as_slice().chain(stream);
     if args.only.is_given() {
-        return restore_one(args, hooks, start, &head, (&mut open(path, hooks, stream)?, None));
+        return restore_one(args, hooks, start, &head, (&mut open(args, hooks, stream)?, None));
     }
     let (mut target, comparison, position) = open_target(args, hooks, &head)?;
     if !comparison.is_needed() {
-        let source = &mut open(path, hooks, stream)?.at(position);
+        let source = &mut open(args, hooks, stream)?.at(position);
         return target.load(source, &contents, comparison.finish()?);
     }
     let name = std::env::temp_dir().join(format!("underpin-restore-{}", uuid::Uuid::new_v4()));
@@ -111,10 +119,10 @@ fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: i
     std::fs::remove_file(&name).map_err(unusable)?;
     let kept = target.prepare(comparison, &mut |comparison| {
         let rest = Tee { from: &mut stream, to: &mut &copy };
-        compare(comparison, &mut open(path, hooks, (&copy).chain(rest))?)?;
+        compare(comparison, &mut open(args, hooks, (&copy).chain(rest))?)?;
         copy.rewind().map_err(unusable)
     })?;
-    target.load(&mut open(path, hooks, copy.chain(stream))?.at(position), &contents, kept)
+    target.load(&mut open(args, hooks, copy.chain(stream))?.at(position), &contents, kept)
 }
 
 /// Writes down what is read.
@@ -136,11 +144,30 @@ fn wrong(path: &Path, why: String) -> Failed {
     Failed::new(Exit::No, format!("{} {why}", path.display()))
 }
 
-fn open<'a, R: Read>(path: &'a Path, hooks: &'a Hooks, from: R) -> Result<Opened<'a, R>, Failed> {
-    let input = Input::open(from).map_err(|why| {
+fn open<'a, R: Read>(
+    args: &'a Restore,
+    hooks: &'a Hooks,
+    from: R,
+) -> Result<Opened<'a, R>, Failed> {
+    let path = &args.file;
+    let mut input = Input::open(from).map_err(|why| {
         wrong(path, why).help("keys from `kv export` are stored by `underpin kv import`")
     })?;
+    let unlocked = input.unlock(args.secret()?);
+    unlocked.map_err(|why| Failed::new(Exit::Denied, format!("{} {why}", path.display())))?;
     Ok(Opened { path, hooks, input, position: None })
+}
+
+impl Restore {
+    /// The key file is read only once, because it may be a pipe.
+    fn secret(&self) -> Result<Option<&Secret>, Failed> {
+        let Some(path) = &self.key_file else { return Ok(None) };
+        if self.secret.get().is_none() {
+            let secret = Secret::read(path)?;
+            self.secret.get_or_init(|| secret);
+        }
+        Ok(self.secret.get())
+    }
 }
 
 /// A backup that is being read.
@@ -231,18 +258,21 @@ fn next_part<R: Read>(input: &mut Input<R>, hooks: &Hooks) -> Result<Option<(Par
 }
 
 /// Reads and verifies the whole backup.
-fn check<R: Read>(
+fn check<'a, R: Read>(
     args: &Restore,
-    hooks: &Hooks,
+    hooks: &'a Hooks,
     input: &mut Input<R>,
     size: Option<u64>,
-) -> Result<Contents, Failed> {
-    let (path, mut contents) = (&args.file, Contents { size, ..Contents::default() });
+) -> Result<(Contents, Secrets<'a>), Failed> {
+    let (path, without_secrets) = (&args.file, args.without_secrets);
+    let mut contents = Contents { size, without_secrets, ..Contents::default() };
+    let mut secrets = Secrets::new(hooks, !args.connect.without_users);
     let mut service_bytes = BTreeMap::<u8, u64>::new();
     let mut progress = Progress::new("checked", size);
     let (mut totals, mut from) = (Totals::default(), String::new());
     let (mut read, mut users) = (0, 0);
     while let Some((part, bytes)) = next_part(input, hooks).map_err(|why| wrong(path, why))? {
+        secrets.note(&part);
         match part {
             Part::Keys { database, keys } => {
                 if let Some(bucket) = contents.buckets.iter().find(|it| it.number == database) {
@@ -261,7 +291,7 @@ fn check<R: Read>(
             }
             Part::End(seen) => totals = seen,
             Part::Bucket(bucket) => contents.buckets.push(bucket),
-            Part::Users(lines) => users += lines.len(),
+            Part::Users(lines) => users += users::count(&lines),
             Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
                 progress.add(0, input.bytes() - read)
             }
@@ -281,5 +311,8 @@ fn check<R: Read>(
     };
     let sizes: String = service_bytes.into_iter().filter_map(size_of).collect();
     put(&format!("{} is whole: {}{users}{sizes}; of {from}", path.display(), told(totals)))?;
-    Ok(contents)
+    for id in secrets.needed().iter().filter(|_| args.check) {
+        put(&format!("its secrets are sealed with the key {id}"))?;
+    }
+    Ok((contents, secrets))
 }

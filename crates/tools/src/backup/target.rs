@@ -8,6 +8,7 @@ use super::leftovers::Missing;
 use super::merge::{Comparison, Kept};
 use super::paused::Paused;
 use super::rows::SystemBuckets;
+use super::secrets::Secrets;
 use super::{
     Hooks, Writing, batches, buckets, functions, ids, keys, rows, sliced, tree, tree_restore, users,
 };
@@ -105,6 +106,8 @@ pub struct Contents {
     pub size: Option<u64>,
     /// Whether it only fills a temporary node, which is not worth a line.
     pub is_temporary: bool,
+    /// Whether its secrets are left out.
+    pub without_secrets: bool,
 }
 
 /// Shows the rows of the system buckets to the comparison. They are all in the snapshot, with
@@ -233,11 +236,19 @@ impl<'a> Target<'a> {
         let (mut nodes, mut kinds) = (Vec::new(), BTreeSet::new());
         let mut progress = Progress::new("restored", contents.size);
         let (mut read, mut refused, mut restorers) = (0, Refusals::default(), hooks.restorers());
-        while let Some(part) = source.next(&|item| match item {
+        let mut secrets = Secrets::new(hooks, self.with_users);
+        while let Some(mut part) = source.next(&|item| match item {
             Item::Keys(database) => !skipped.contains(&database),
             Item::Series(kind, _) => restorers.contains_key(&kind),
             Item::Rest => true,
         })? {
+            if contents.without_secrets {
+                secrets.remove_from(&mut part);
+            } else if !contents.is_temporary {
+                // A stream could not be checked in advance.
+                secrets.note(&part);
+                secrets.check(&self.session)?;
+            }
             let mut count = 0;
             match part {
                 Part::Head { cluster, unix_ms, .. } => self.backup = backup_name(&cluster, unix_ms),

@@ -1,10 +1,15 @@
 //! Users, with their rules and the hashes of their passwords.
+//!
+//! Each is a line `user NAME RULE…`. One more line has their [`Incarnations`], to which grants are
+//! bound. It is a single word, which earlier versions skip.
 
 use super::file::Part;
-use base::Bytes;
-use client::{Client, Command, Error};
+use base::{Bytes, base64};
+use client::{Client, Command, Error, ErrorReason};
 use kit::cli::report::{Failed, say};
-use state::users::{DEFAULT, Users, decode, words};
+use state::users::{DEFAULT, Incarnations, Users, decode, words};
+
+const INCARNATIONS: &str = "incarnations=";
 
 /// Reads all users that were created or changed.
 fn all(client: &mut Client) -> Result<Users, Error> {
@@ -21,8 +26,21 @@ pub fn save(client: &mut Client) -> Result<Option<Part>, Failed> {
         }
         users => users.map_err(Failed::call)?,
     };
-    let lines = users.values().map(|user| user.line().into()).collect();
+    let mut lines = Vec::from_iter(users.values().map(|user| Bytes::from(user.line())));
+    let row = client.call(&Command::read(["UNDERPIN.USERS", "INCARNATIONS"]));
+    let row = base64::encode(row.map_err(Failed::call)?.bytes().unwrap_or_default());
+    lines.push(format!("{INCARNATIONS}{row}").into());
     Ok((!users.is_empty()).then_some(Part::Users(lines)))
+}
+
+/// How many users these lines have.
+pub fn count(lines: &[Bytes]) -> usize {
+    lines.iter().filter(|line| !line.starts_with(INCARNATIONS.as_bytes())).count()
+}
+
+fn incarnations(line: &Bytes) -> Option<Incarnations> {
+    let row = base64::decode(str::from_utf8(line).ok()?.strip_prefix(INCARNATIONS)?)?;
+    Some(Incarnations::decode(&row))
 }
 
 /// Fails unless the user who restores may manage users.
@@ -43,7 +61,7 @@ pub fn load(
     replaces: bool,
 ) -> Result<(), Failed> {
     let existing = all(client).map_err(Failed::call)?;
-    // A line is `user NAME RULE…`.
+    let incarnations = lines.iter().find_map(incarnations);
     let mut users: Vec<Vec<&[u8]>> = lines.iter().map(|line| words(line)).collect();
     users.retain(|words| words.len() > 1);
     users.sort_by_key(|words| words[1] == own.map_or(DEFAULT, str::as_bytes));
@@ -58,8 +76,16 @@ pub fn load(
             continue;
         }
         let head = [&b"ACL"[..], b"SETUSER", name, b"reset"];
-        let command = head.iter().chain(rules).map(|word| Bytes::copy_from_slice(word));
-        client.call(&Command::repeatable(command)).map_err(Failed::call)?;
+        let mut set = |number: Option<String>| {
+            let words = head.iter().chain(rules).map(|word| Bytes::copy_from_slice(word));
+            client.call(&Command::repeatable(words.chain(number.map(Bytes::from))))
+        };
+        match set(incarnations.as_ref().filter(|_| name != DEFAULT).map(|it| it.rule(name))) {
+            // The release before 0.3.0 has no such rule, and binds no grants.
+            Err(error) if error.reason() == Some(ErrorReason::AclRuleSyntax) => set(None),
+            result => result,
+        }
+        .map_err(Failed::call)?;
     }
     Ok(())
 }

@@ -3,15 +3,19 @@
 use super::parts::parts;
 use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
-use super::{Address, Config, PeerTls, Tls, Value};
+use super::{Address, Config, PeerTls, Tls, Value, proxies};
 use crate::services;
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
+use host::local::Security;
+use host::proxies::ByListener;
 use host::sizing::{self, Sharing, Sizes};
+use kit::secrets::Keys;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -266,7 +270,7 @@ impl Loaded {
         for (setting, value) in self.settings() {
             let optional =
                 matches!(setting.section, "auth" | "tls" | "peer_tls" | "audit" | "traces")
-                    || matches!(setting.section, "listen" | "storage")
+                    || matches!(setting.section, "listen" | "storage" | "secrets" | "proxies")
                     || matches!(setting.full_name, sizing::REQUESTS | sizing::IO_THREADS)
                     || matches!(setting.kind, Kind::List(_));
             if value.is_none() && !optional {
@@ -289,6 +293,12 @@ impl Loaded {
         let secret = self.secret(&mut problems);
         let password = self.password(&mut problems);
         let zookeeper_users = self.zookeeper_users(&mut problems);
+        let security = Security {
+            proxies: self.proxies(&mut problems),
+            keys: self.keys(&mut problems),
+            metrics_need_login: self.text("auth.metrics") == "login",
+            session_lifetime: Duration::from_secs(self.number("auth.session_s")),
+        };
         let closed = password.is_some() || self.login_required();
         self.check_exposure(closed, &mut problems);
         let tls = self.tls(closed, &mut problems);
@@ -327,6 +337,7 @@ impl Loaded {
             peer_tls,
             password,
             login_required: self.login_required(),
+            security,
             zookeeper_users,
             zookeeper_linearizable: self.text("zookeeper.reads") == "linearizable",
             zookeeper_words: self.shows(&["listen.zookeeper"]),
@@ -339,10 +350,7 @@ impl Loaded {
             compresses_tables: self.text("storage.compression") == "lz4",
             holds_upgrade: self.text("upgrade.finalize") == "manual",
             lease_reads: self.text("raft.reads") == "lease",
-            multicast_channels: match self.values.get("pubsub.multicast_channels") {
-                Some((Value::List(patterns), _)) => patterns.clone(),
-                _ => Vec::new(),
-            },
+            multicast_channels: self.list("pubsub.multicast_channels").to_vec(),
             numbers: self.numbers(),
             log_level: self.text("logging.level").parse().expect("a choice of the table"),
         })
@@ -350,6 +358,60 @@ impl Loaded {
 
     fn login_required(&self) -> bool {
         self.text("auth.login") == "required"
+    }
+
+    /// Whether other machines reach a listener that is set, directly or through a proxy.
+    fn is_reached(&self, name: &str) -> bool {
+        let mut proxied = ["proxies.proxy_protocol", "proxies.forwarded_headers"].into_iter();
+        matches!(self.values.get(name), Some((Value::Address(at), _))
+            if !at.is_loopback() || proxied.any(|list| self.list(list).iter().any(|it| it == name)))
+    }
+
+    fn proxies(&self, problems: &mut Vec<Problem>) -> ByListener {
+        const HEADER: &str = "proxies.user_header";
+        let section = proxies::Section {
+            trusted: self.list("proxies.trusted"),
+            proxy_protocol: self.list("proxies.proxy_protocol"),
+            forwarded_headers: self.list("proxies.forwarded_headers"),
+            user_header: self.values.contains_key(HEADER).then(|| self.text(HEADER)),
+            user_header_from: self.list("proxies.user_header_from"),
+        };
+        for list in ["proxies.proxy_protocol", "proxies.forwarded_headers"] {
+            for name in self.list(list).iter().filter(|it| !self.values.contains_key(it.as_str())) {
+                let what = format!("`{list}` names `{name}`, which is not set");
+                problems.push(self.about(
+                    list,
+                    what,
+                    "name the listener that the proxy uses".into(),
+                ));
+            }
+        }
+        section.by_listener().unwrap_or_else(|(name, what, help)| {
+            problems.push(self.about(name, format!("`{name}` {what}"), help.into()));
+            ByListener::default()
+        })
+    }
+
+    fn keys(&self, problems: &mut Vec<Problem>) -> Keys {
+        let Some(path) = self.path("secrets.key_file") else { return Keys::default() };
+        let data = self.path("node.data").and_then(|data| data.canonicalize().ok());
+        let keys = match path.canonicalize().ok().zip(data) {
+            Some((file, data)) if file.starts_with(&data) => {
+                Err("it lies in the data directory, whose secrets it is to protect".into())
+            }
+            _ => read_secret(&path).and_then(|text| Keys::parse(&text)),
+        };
+        keys.unwrap_or_else(|why| {
+            problems.push(
+                self.about(
+                    "secrets.key_file",
+                    format!("the key file, {}: {why}", path.display()),
+                    "copy it from another node; `openssl rand -hex 32` makes a cluster's first key"
+                        .into(),
+                ),
+            );
+            Keys::default()
+        })
     }
 
     /// Whether other machines may reach the tree.
@@ -360,10 +422,6 @@ impl Loaded {
     /// The listeners with TLS. Outside loopback they need the same protection as the plain ones.
     fn tls(&self, password: bool, problems: &mut Vec<Problem>) -> Option<Tls> {
         let names = ["tls.resp", "tls.zookeeper", "tls.http"];
-        let addresses = names.map(|name| match self.values.get(name) {
-            Some((Value::Address(address), _)) => Some(address.clone()),
-            _ => None,
-        });
         let client_ca = self.path("tls.client_ca");
         let names_users = self.text("tls.client_user") == "common-name";
         if names_users && client_ca.is_none() {
@@ -382,8 +440,8 @@ impl Loaded {
             ),
             (self.text("listen.http_open_to") == "anyone", "set `listen.http_open_to`"),
         ];
-        for ((name, address), (safe, help)) in names.iter().zip(&addresses).zip(safe) {
-            if address.as_ref().is_some_and(|address| !address.is_loopback()) && !safe {
+        for (name, (safe, help)) in names.iter().zip(safe) {
+            if self.is_reached(name) && !safe {
                 let what = format!(
                     "`{name}` can be reached by other machines, and no authentication is \
                  configured"
@@ -441,9 +499,7 @@ impl Loaded {
     fn shows(&self, addresses: &[&str]) -> bool {
         match self.text("zookeeper.words") {
             "local" => addresses.iter().all(|name| {
-                let secured = self.values.get(name.replace("listen", "tls").as_str());
-                let open = matches!(secured, Some((Value::Address(at), _)) if !at.is_loopback());
-                self.address(name).is_loopback() && !open
+                !self.is_reached(name) && !self.is_reached(&name.replace("listen", "tls"))
             }),
             words => words == "all",
         }
@@ -475,44 +531,38 @@ impl Loaded {
     /// only this machine reaches it. HTTP shows less and has no password: somebody must have said
     /// that everyone may see it.
     fn check_exposure(&self, password: bool, problems: &mut Vec<Problem>) {
-        let address = self.address("listen.resp");
-        if !address.is_loopback() && !password {
-            problems.push(self.about(
-                "listen.resp",
-                format!(
-                    "`listen.resp` is {address}, which other machines reach, and no password is set"
-                ),
-                "set `auth.password`, `auth.password_file` or `auth.login`, or listen on 127.0.0.1".into(),
-            ));
-        }
-        let zookeeper = self.address("listen.zookeeper");
-        if !zookeeper.is_loopback() && !self.tree_may_be_reached() {
-            problems.push(
-                self.about(
-                    "listen.zookeeper",
-                    format!(
-                        "`listen.zookeeper` is {zookeeper}, which other machines reach, and \
-                 ZooKeeper's clients send no password"
-                    ),
-                    "set `listen.zookeeper_open_to` to \"anyone\" if access lists are enough \
-                 protection, or `auth.login` to \"required\", or listen on 127.0.0.1"
-                        .into(),
-                ),
-            );
-        }
-        let http = self.address("listen.http");
-        if !http.is_loopback() && self.text("listen.http_open_to") != "anyone" {
-            problems.push(self.about(
-                "listen.http",
-                format!(
-                    "`listen.http` is {http}, which other machines reach, and HTTP asks for no \
-                     password"
-                ),
-                "set `listen.http_open_to` to \"anyone\" if metrics and health may be public, or \
-                 listen on 127.0.0.1"
-                    .into(),
-            ));
-        }
+        let mut check = |name: &'static str, is_safe: bool, danger: &str, remedy: &str| {
+            if is_safe || !self.is_reached(name) {
+                return;
+            }
+            let address = self.address(name);
+            let (route, otherwise) = match address.is_loopback() {
+                true => (" through a proxy", "take it out of [proxies]"),
+                false => ("", "listen on 127.0.0.1"),
+            };
+            let what =
+                format!("`{name}` is {address}, which other machines reach{route}, and {danger}");
+            problems.push(self.about(name, what, format!("{remedy}, or {otherwise}")));
+        };
+        check(
+            "listen.resp",
+            password,
+            "no password is set",
+            "set `auth.password`, `auth.password_file` or `auth.login`",
+        );
+        check(
+            "listen.zookeeper",
+            self.tree_may_be_reached(),
+            "ZooKeeper's clients send no password",
+            "set `listen.zookeeper_open_to` to \"anyone\" if access lists are enough protection, \
+             or `auth.login` to \"required\"",
+        );
+        check(
+            "listen.http",
+            self.text("listen.http_open_to") == "anyone",
+            "HTTP asks for no password",
+            "set `listen.http_open_to` to \"anyone\" if metrics and health may be public",
+        );
     }
 
     /// What others are told of `listen.resp`, if it is something to connect to.
@@ -695,6 +745,13 @@ impl Loaded {
         match self.value(name) {
             Value::Text(text) => text,
             other => panic!("`{name}` is {other}, not a text"),
+        }
+    }
+
+    fn list(&self, name: &str) -> &[String] {
+        match self.values.get(name) {
+            Some((Value::List(items), _)) => items,
+            _ => &[],
         }
     }
 

@@ -19,6 +19,7 @@
 mod layers;
 mod parts;
 mod problem;
+mod proxies;
 pub mod services;
 pub mod settings;
 mod template;
@@ -90,6 +91,8 @@ pub struct Config {
     pub password: Option<String>,
     /// Whether every client of every listener needs a password or a certificate.
     pub login_required: bool,
+    /// Proxies, the keys for secrets, and logins over HTTP.
+    pub security: host::local::Security,
     /// Passwords of ZooKeeper's clients that say who they are by SASL.
     pub zookeeper_users: BTreeMap<String, String>,
     /// Whether reads of the tree see everything that was acknowledged before.

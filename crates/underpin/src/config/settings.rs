@@ -1,5 +1,6 @@
 //! The table of all settings.
 
+use super::proxies;
 use super::value::Value;
 use std::sync::LazyLock;
 
@@ -22,6 +23,8 @@ pub enum Kind {
     Peers,
     /// Where a collector of traces listens.
     Collector,
+    /// The name of an HTTP header.
+    Header,
     /// One of these words.
     Choice(&'static [&'static str]),
     /// A list of texts. The function checks one of them.
@@ -181,7 +184,7 @@ const BUILT_IN: &[Setting] = &[
         default: "loopback",
         about: &[
             "With `anyone`, `http` may be outside loopback. Anyone who reaches the port can then",
-            "read health checks and metrics. Data still needs a login.",
+            "read health checks, and metrics unless [auth] metrics says otherwise. Data needs a login.",
         ],
     },
     Setting {
@@ -242,6 +245,25 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "auth.metrics",
+        section: "auth",
+        key: "metrics",
+        kind: Kind::Choice(&["open", "login"]),
+        default: "open",
+        about: &[
+            "With `login`, /metrics needs a user with the rule %S~monitor:metrics:*. Metrics name",
+            "topics, groups, buckets and users.",
+        ],
+    },
+    Setting {
+        full_name: "auth.session_s",
+        section: "auth",
+        key: "session_s",
+        kind: Kind::Number(1, 30 * 24 * 3_600),
+        default: "43200",
+        about: &["How many seconds a login to the web page lasts."],
+    },
+    Setting {
         full_name: "auth.zookeeper_super",
         section: "auth",
         key: "zookeeper_super",
@@ -261,6 +283,73 @@ const BUILT_IN: &[Setting] = &[
         about: &[
             "A file of users for ZooKeeper's SASL (DIGEST-MD5), with one NAME:PASSWORD on each",
             "line.",
+        ],
+    },
+    Setting {
+        full_name: "secrets.key_file",
+        section: "secrets",
+        key: "key_file",
+        kind: Kind::Path,
+        default: "",
+        about: &[
+            "The file with the keys that seal the secrets of access keys and the passwords of",
+            "replication sources, one on each line. It is the same on every node. Keep a copy",
+            "apart from the backups, which need it. Without it, secrets are stored in clear text.",
+        ],
+    },
+    Setting {
+        full_name: "proxies.trusted",
+        section: "proxies",
+        key: "trusted",
+        kind: Kind::List(proxies::check_network),
+        default: "",
+        about: &[
+            "The addresses or networks of the load balancers and proxies that may name a client's",
+            "address, such as 10.0.0.0/24. Other peers are taken for clients.",
+        ],
+    },
+    Setting {
+        full_name: "proxies.proxy_protocol",
+        section: "proxies",
+        key: "proxy_protocol",
+        kind: Kind::List(proxies::check_listener),
+        default: "",
+        about: &[
+            "The listeners, such as tls.mysql or listen.s3, on which a trusted proxy must begin each",
+            "connection with a header of the PROXY protocol, version 1 or 2.",
+        ],
+    },
+    Setting {
+        full_name: "proxies.forwarded_headers",
+        section: "proxies",
+        key: "forwarded_headers",
+        kind: Kind::List(proxies::check_http_listener),
+        default: "",
+        about: &[
+            "The listeners for http, s3 and grpc, such as listen.s3, on which a trusted proxy sets",
+            "X-Forwarded-For and X-Forwarded-Proto. Name none behind a proxy that only passes TCP.",
+        ],
+    },
+    Setting {
+        full_name: "proxies.user_header",
+        section: "proxies",
+        key: "user_header",
+        kind: Kind::Header,
+        default: "",
+        about: &[
+            "For single sign-on: the header, such as X-Forwarded-User, in which a proxy names the",
+            "user of a request to the HTTP port. That port must be among `forwarded_headers`.",
+        ],
+    },
+    Setting {
+        full_name: "proxies.user_header_from",
+        section: "proxies",
+        key: "user_header_from",
+        kind: Kind::List(proxies::check_network),
+        default: "",
+        about: &[
+            "Those of the trusted proxies that log users in and set `user_header`. Any program at",
+            "these addresses can act as any user.",
         ],
     },
     Setting {

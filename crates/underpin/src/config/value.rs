@@ -15,7 +15,7 @@ pub enum Value {
     Number(u64),
     /// Of [`Kind::Address`].
     Address(Address),
-    /// Of [`Kind::Path`], [`Kind::Collector`] and [`Kind::Choice`].
+    /// Of [`Kind::Path`], [`Kind::Collector`], [`Kind::Header`] and [`Kind::Choice`].
     Text(String),
     /// Of [`Kind::List`].
     List(Vec<String>),
@@ -79,6 +79,7 @@ impl Value {
             Kind::Path if text.is_empty() => Err("is empty".into()),
             Kind::Path => Ok(Value::Text(text.to_owned())),
             Kind::Collector => Collector::parse(text).map(|at| Value::Text(at.to_string())),
+            Kind::Header => super::proxies::header_name(text).map(|_| Value::Text(text.to_owned())),
             Kind::Secret if text.is_empty() => Err("is empty".into()),
             Kind::Secret => Ok(Value::Secret(text.to_owned())),
             Kind::Cluster => Value::cluster(text),
@@ -183,7 +184,7 @@ fn mismatch(kind: Kind, found: &DeValue<'_>) -> String {
         Kind::Address => "\"host:port\"",
         Kind::Path => "a path in quotes",
         Kind::Collector => "an address such as \"http://127.0.0.1:4318\"",
-        Kind::Secret | Kind::Choice(_) => "text in quotes",
+        Kind::Secret | Kind::Header | Kind::Choice(_) => "text in quotes",
         Kind::List(_) => "a list of texts, such as [\"a\", \"b\"]",
         Kind::Cluster => "32 hexadecimal digits in quotes",
         Kind::Peers => "a table such as { 1 = \"db1:7400\", 2 = \"db2:7400\" }",

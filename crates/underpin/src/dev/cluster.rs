@@ -152,6 +152,7 @@ impl Cluster {
             peer_tls: None, // All in one process.
             password: self.password.clone(),
             login_required: false,
+            security: local::Security::default(),
             audit: None,
             audit_service_writes: false,
             traces: None,

@@ -13,7 +13,7 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Write commented configurations and a secret for a new cluster
+/// Write commented configurations and the secrets of a new cluster
 ///
 /// One node gets underpin.toml. Several nodes get a file each (underpin-1.toml, …). Without --hosts
 /// they all run on this machine. With --hosts, copy each node's file and the secret files to its
@@ -74,6 +74,9 @@ pub struct Args {
 /// The name of a file with a cluster's secret.
 pub const SECRET: &str = "underpin.secret";
 
+/// The name of a file with the keys that seal stored secrets.
+pub const KEY: &str = "underpin.key";
+
 /// The name of the file with the clients' password, for nodes that other machines reach.
 const PASSWORD: &str = "underpin.password";
 
@@ -99,7 +102,8 @@ pub fn run(args: &Args) -> Done {
         1 => vec!["underpin.toml".to_owned()],
         nodes => (1..=nodes).map(|node| format!("underpin-{node}.toml")).collect(),
     };
-    let secrets = if args.needs_password(&nodes[0]) { &[SECRET, PASSWORD][..] } else { &[SECRET] };
+    let secrets =
+        if args.needs_password(&nodes[0]) { &[SECRET, KEY, PASSWORD][..] } else { &[SECRET, KEY] };
     let hosts = if args.tls { distinct_hosts(&nodes) } else { Vec::new() };
     let certificates = hosts.iter().flat_map(|host| certificate_files(host));
     let names = files.iter().cloned().chain(secrets.iter().map(ToString::to_string));
@@ -169,6 +173,10 @@ fn list_files(dir: &Path, files: &[String], has_password: bool, certified: &[&st
         put(&format!("wrote {}", shown(dir, name)))?;
     }
     put(&format!("wrote {} (give it to no one but the nodes)", shown(dir, SECRET)))?;
+    put(&format!(
+        "wrote {} (for the nodes; keep a copy, since a restore needs it)",
+        shown(dir, KEY)
+    ))?;
     if has_password {
         put(&format!("wrote {} (the password for clients)", shown(dir, PASSWORD)))?;
     }

@@ -1,7 +1,7 @@
 //! The settings that `underpin init` writes for one node.
 
 use super::layout::Node;
-use super::{Args, CERTIFICATES, PASSWORD, SECRET};
+use super::{Args, CERTIFICATES, KEY, PASSWORD, SECRET};
 use crate::config::{quoted, template};
 use crate::services::listeners;
 use std::collections::BTreeMap;
@@ -27,6 +27,8 @@ pub fn file(id: usize, nodes: &[Node], args: &Args, cluster: &str) -> String {
     set(&mut settings, "node.data", data.display());
     set(&mut settings, "cluster.id", cluster);
     set(&mut settings, "cluster.secret_file", SECRET);
+    set(&mut settings, "secrets.key_file", KEY);
+    set(&mut settings, "auth.metrics", "login");
     set(&mut settings, "sql.account_hosts", "enforce");
     bind(&mut settings, node, args);
     if node.is_remote() {

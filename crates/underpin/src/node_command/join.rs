@@ -8,7 +8,7 @@ use super::token::Token;
 use crate::cli::Done;
 use crate::config::{Address, Loaded, Sources, Value, parse_override, quoted, template};
 use crate::format::{draw_incarnation, format_joining};
-use crate::init::{SECRET, write};
+use crate::init::{KEY, SECRET, write};
 use crate::report::{Exit, Failed, put};
 use crate::status::{ask, list};
 use client::{Client, Command, Options};
@@ -56,7 +56,7 @@ pub fn run(args: &Args) -> Done {
         .collect::<Result<Vec<_>, _>>()
         .map_err(|(flag, why)| Failed::new(Exit::Usage, format!("--set {flag}: {why}")))?;
     let tls = tls(args.certificate.as_deref(), &token, &overrides)?;
-    for name in [CONFIG, SECRET, "data"] {
+    for name in [CONFIG, SECRET, "data"].into_iter().chain(token.keys.as_ref().map(|_| KEY)) {
         let path = args.dir.join(name);
         if path.exists() {
             let what = format!("{} exists already", path.display());
@@ -245,6 +245,8 @@ fn settings(
     if let Some(password) = &token.password {
         set.insert("auth.password", quoted(password));
     }
+    set.extend(token.keys.as_ref().map(|_| ("secrets.key_file", quoted(KEY))));
+    set.extend(token.metrics_need_login.then(|| ("auth.metrics", quoted("login"))));
     set.extend(overrides.iter().map(|(name, value)| match value {
         Value::Secret(secret) => (*name, quoted(secret)),
         value => (*name, value.to_string()),
@@ -259,6 +261,7 @@ fn make(
     set: &BTreeMap<&'static str, String>,
 ) -> Result<crate::config::Config, Failed> {
     write(&dir.join(SECRET), 0o600, &format!("{}\n", token.secret))?;
+    token.keys.iter().try_for_each(|keys| write(&dir.join(KEY), 0o600, keys))?;
     let path = dir.join(CONFIG);
     write(&path, 0o600, &template(set))?;
     let loaded = Loaded::read(&Sources::of_process(&path, &[]));

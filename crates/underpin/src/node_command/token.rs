@@ -1,7 +1,7 @@
 //! What a new machine needs to know of a cluster that it joins, as one word.
 //!
 //! ```text
-//! underpin1.eyJjbHVzdGVyIjoi…          JSON in base64: cluster, secret, password, endpoints, TLS
+//! underpin1.eyJjbHVzdGVyIjoi…          JSON in base64: cluster, secrets, endpoints, TLS
 //! ```
 
 use crate::cli::Done;
@@ -33,6 +33,10 @@ pub struct Token {
     pub cluster: String,
     /// What its nodes prove to each other.
     pub secret: String,
+    /// The text of their file of keys for stored secrets, if they have one.
+    pub keys: Option<String>,
+    /// Whether their metrics need a login.
+    pub metrics_need_login: bool,
     /// What clients must say.
     pub password: Option<String>,
     /// Where clients reach its nodes.
@@ -67,7 +71,10 @@ pub fn run(args: &Args) -> Done {
     let cluster = config.cluster.to_string();
     let tls = config.peer_tls.is_some_and(|tls| tls.required);
     let (secret, password) = (config.secret, config.password);
-    put(&Token { cluster, secret, password, endpoints, tls, settings }.write())?;
+    let keys = Some(config.security.keys.to_file()).filter(|text| !text.is_empty());
+    let metrics_need_login = config.security.metrics_need_login;
+    put(&Token { cluster, secret, keys, metrics_need_login, password, endpoints, tls, settings }
+        .write())?;
     if std::io::stdout().is_terminal() {
         say("\nAnyone with this token can join the cluster and read all its data. On the new \
              machine:");
@@ -107,10 +114,11 @@ fn client_settings(config: &Config) -> Vec<String> {
 
 impl Token {
     fn write(&self) -> String {
-        let Token { cluster, secret, password, endpoints, tls, settings } = self;
+        let Token { cluster, secret, keys, metrics_need_login, password, endpoints, tls, settings } =
+            self;
         let text = json!({
             "cluster": cluster, "secret": secret, "password": password, "endpoints": endpoints,
-            "tls": tls, "settings": settings,
+            "tls": tls, "settings": settings, "keys": keys, "metrics_need_login": metrics_need_login,
         });
         format!("{PREFIX}{}", base64::encode(text.to_string().as_bytes()))
     }
@@ -138,7 +146,18 @@ impl Token {
         let tls = json["tls"] == true; // Earlier versions have no word on it.
         match (word("cluster"), word("secret")) {
             (Some(cluster), Some(secret)) if !endpoints.is_empty() => {
-                Ok(Token { cluster, secret, password: word("password"), endpoints, tls, settings })
+                let (password, keys) = (word("password"), word("keys"));
+                let metrics_need_login = json["metrics_need_login"] == true;
+                Ok(Token {
+                    cluster,
+                    secret,
+                    keys,
+                    metrics_need_login,
+                    password,
+                    endpoints,
+                    tls,
+                    settings,
+                })
             }
             _ => Err(wrong("it is of another version")),
         }
@@ -154,6 +173,8 @@ mod tests {
         let token = Token {
             cluster: "00".into(),
             secret: "ab".into(),
+            keys: Some("cd\nef\n".into()),
+            metrics_need_login: true,
             password: None,
             endpoints: vec!["db1:6379".into()],
             tls: true,

@@ -138,6 +138,7 @@ fn setup(
         peer_tls: peer_tls.transpose().map_err(no_tls)?,
         password: config.password.clone(),
         login_required: config.login_required,
+        security: config.security.clone(),
         audit: config.audit.clone(),
         audit_service_writes: config.audit_service_writes,
         traces,

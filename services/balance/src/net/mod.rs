@@ -6,7 +6,8 @@ pub mod framing;
 pub mod interim;
 pub mod io;
 pub mod listen;
-pub mod proxy_protocol;
 pub mod relay;
 pub mod task;
 pub mod tls;
+
+pub use kit::proxy::protocol as proxy_protocol;

@@ -38,12 +38,12 @@ pub fn handler(front: Front) -> StreamHandler {
 
 async fn serve(mut stream: Box<dyn Stream>, connection: Connection, front: Front) {
     let owed = &AtomicUsize::new(0);
-    let service = service_fn(|request: Request<Incoming>| {
+    let service = service_fn(|mut request: Request<Incoming>| {
         let expects = header(request.headers(), "expect");
         if request.body().is_end_stream() && expects.is_some_and(|it| it == "100-continue") {
             owed.store(CONTINUE.len(), SeqCst);
         }
-        let (front, connection) = (front.clone(), connection.clone());
+        let (front, connection) = (front.clone(), connection.forwarded(request.headers_mut()));
         let usage = Usage::default();
         let mut request = request.map(|body| match front.api.context.users().has_quotas() {
             true => s3s::Body::http_body(usage.pace(body)),

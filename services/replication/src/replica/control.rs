@@ -294,7 +294,9 @@ impl Replica {
     }
 
     pub(super) async fn config(&self) -> Result<Option<Config>> {
-        state::read(&self.db, CONFIG).await
+        let mut config: Option<Config> = state::read(&self.db, CONFIG).await?;
+        config.iter_mut().for_each(|it| it.source.keys = self.secrets.keys().clone());
+        Ok(config)
     }
 
     /// Lets a role change the configuration, unless its run has ended.

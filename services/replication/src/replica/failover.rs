@@ -5,7 +5,7 @@
 //! login, means that it is alive.
 
 use super::control::no_source;
-use super::state::{self, CONFIG, Config};
+use super::state::Config;
 use super::{Exclusion, OpenSession, Replica, fence, is_transient, login};
 use sql_types::Result;
 use std::sync::atomic::Ordering;
@@ -20,7 +20,7 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     let (db, mut packets, mut failing_since) = (&replica.db, 0, None);
     loop {
         db.sleep(PAUSE).await;
-        let Ok(Some(config)) = state::read::<Config>(db, CONFIG).await else { continue };
+        let Ok(Some(config)) = replica.config().await else { continue };
         let earlier = std::mem::replace(&mut packets, replica.packets.load(Ordering::Relaxed));
         if !config.is_promoting {
             let probed_at = db.now();

@@ -17,7 +17,7 @@ use sql_types::{Error, Result};
 use std::process::Stdio;
 use std::time::Duration;
 
-const KEY: &str = "former";
+pub(super) const KEY: &str = "former";
 const POLL: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -195,11 +195,12 @@ async fn round(
 ) -> Result<Option<FormerSource>> {
     let db = &replica.db;
     let Some(stored) = db.get(&BUCKET, KEY).await.map_err(database_error)? else { return Ok(None) };
-    let (old, own): (FormerSource, _) =
+    let (mut old, own): (FormerSource, _) =
         (crate::decode(&stored.value)?, Identity::load(&replica.store).await?);
     if old.promoted != own.uuid {
         return replica.forget_former_source().await.map(|()| None);
     }
+    old.source.keys = replica.secrets.keys().clone();
     let mut new = old.clone();
     if !new.has_ended() {
         let session = match session {

@@ -39,6 +39,7 @@ pub async fn connect(source: &Source, wanted: u32) -> Result<Connection> {
     if source.host.is_empty() {
         return Err(Error::new(2003, "no source is configured"));
     }
+    let password = source.open_password()?;
     let connecting =
         tokio::time::timeout(TIMEOUT, TcpStream::connect((&*source.host, source.port)));
     let stream = connecting.await.map_err(unreachable)?.map_err(unreachable)?;
@@ -63,20 +64,20 @@ pub async fn connect(source: &Source, wanted: u32) -> Result<Connection> {
     let plugin = if greeting.plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
     out.raw(source.user.as_bytes());
     out.u8(0);
-    out.packed_bytes(&scramble(plugin, source.password.as_bytes(), &greeting.nonce)?);
+    out.packed_bytes(&scramble(plugin, password.as_bytes(), &greeting.nonce)?);
     out.raw(plugin);
     out.u8(0);
     connection.write(out.buffer()).await?;
-    authenticate(&mut connection, source, greeting.nonce).await?;
+    authenticate(&mut connection, (source, &password), greeting.nonce).await?;
     connection.query(UNLIMITED).await.map(|_| connection)
 }
 
 async fn authenticate(
     connection: &mut Connection,
-    source: &Source,
+    (source, clear): (&Source, &str),
     mut nonce: Vec<u8>,
 ) -> Result<()> {
-    let password = [source.password.as_bytes(), &[0]].concat();
+    let password = [clear.as_bytes(), &[0]].concat();
     // A switch of the method, a request for the password, the key, and the verdict.
     for _ in 0..5 {
         let packet = connection.read().await?;
@@ -86,7 +87,7 @@ async fn authenticate(
                 let mut input = Reader::new(packet.slice(1..));
                 let plugin = input.terminated().map_err(malformed)?;
                 nonce = input.rest().iter().copied().take(20).collect();
-                scramble(&plugin, source.password.as_bytes(), &nonce)?
+                scramble(&plugin, clear.as_bytes(), &nonce)?
             }
             [1, 3] => continue,
             [1, 4] if source.ssl => password.clone(),

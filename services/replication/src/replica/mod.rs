@@ -19,6 +19,7 @@
 //! | `literals` | writes copied rows as SQL |
 //! | `documents` | copies JSON documents with the types of their values |
 //! | `state` | the stored configuration and positions |
+//! | `password` | keeps the source's password sealed |
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //! | `connection`, `login` | a client of MySQL's protocol |
 //! | `receiver`, `assembler` | from the source's events to transactions in the relay log |
@@ -74,6 +75,7 @@ mod meanings;
 mod missing;
 mod obstacles;
 mod parting;
+mod password;
 mod pieces;
 mod plain;
 mod plan;
@@ -111,6 +113,7 @@ pub use meanings::is_compared;
 pub use missing::{MissingProgram, program_name};
 pub use obstacles::Obstacle;
 pub use parting::Farewell;
+pub use password::SECRETS;
 pub use probe::Probe;
 pub use programs::Aspects;
 pub use state::{BUCKET, Coordinates, Fault, Role, Source};
@@ -145,6 +148,7 @@ pub struct Replica {
     fence_command: Vec<String>,
     /// Makes the requests that are charged for what is read from a source's binlog.
     client: Client,
+    secrets: kit::secrets::Secrets,
 }
 
 impl Replica {
@@ -153,7 +157,8 @@ impl Replica {
         let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
         let (packets, received) = Default::default();
         let client = context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into());
-        Arc::new(Replica { store, db, duty, packets, received, fence_command, client })
+        let secrets = context.secrets();
+        Arc::new(Replica { store, db, duty, packets, received, fence_command, client, secrets })
     }
 
     /// Lets this node look for a source that a restore may have brought.

@@ -12,6 +12,7 @@ use super::hold::Hold;
 use crate::{GtidSet, Uuid};
 use bytes::Bytes;
 use handle::db::{Bucket, Database};
+use kit::secrets::Keys;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::Authors;
@@ -37,8 +38,11 @@ pub struct Source {
     pub port: u16,
     /// A user there that may read the binlog.
     pub user: String,
-    /// That user's password.
+    /// That user's password as it is stored, which may be sealed.
     pub password: String,
+    /// The keys that open it. They are added when the options are read.
+    #[serde(skip)]
+    pub keys: Keys,
     /// Whether to ask by GTIDs rather than by file and position.
     pub auto_position: bool,
     /// Whether to use TLS.
@@ -158,6 +162,7 @@ impl Default for Source {
             port: 3306,
             user: String::new(),
             password: String::new(),
+            keys: Keys::default(),
             auto_position: false,
             ssl: false,
             ssl_ca: String::new(),

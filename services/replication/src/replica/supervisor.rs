@@ -4,7 +4,7 @@
 //! the data. But it meets errors that the first has caused, and so it must not report any.
 
 use super::applier::Applier;
-use super::state::{self, BUCKET, CONFIG, Config, Fault};
+use super::state::{BUCKET, CONFIG, Config, Fault};
 use super::{OpenSession, Replica, failover, fence, is_transient, receiver};
 use futures_util::future::{join5, select};
 use kit::metrics::Gauge;
@@ -78,7 +78,7 @@ impl Supervisor {
     /// Waits until the role's run is another than `current`.
     async fn next_run(&self, kind: Kind, current: Option<u64>) -> Config {
         loop {
-            match state::read(&self.replica.db, CONFIG).await {
+            match self.replica.config().await {
                 Ok(Some(config)) if kind.run(&config) != current => return config,
                 _ => self.replica.db.sleep(POLL).await,
             }

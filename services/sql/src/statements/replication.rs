@@ -201,6 +201,9 @@ async fn change_source(
     }
     source.authors.extend(authors);
     let (file, offset) = set_options(&mut source, options, cx)?;
+    if options.iter().any(|(name, _)| name == "PASSWORD") {
+        source.password = replica.seal_password(&source.password).await?;
+    }
     let is_moved = file.is_some() || offset.is_some();
     replica.change_source(source, file, offset).await?;
     if is_moved {

@@ -104,6 +104,10 @@ async fn functions_and_triggers_send_only_while_their_author_may() {
     for text in uses {
         refused(&mut admin, text, 1142).await;
     }
+    cluster.users().add("boss", "secret", &["topics:write:news"]);
+    for text in uses {
+        refused(&mut admin, text, 1142).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

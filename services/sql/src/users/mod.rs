@@ -265,7 +265,15 @@ pub fn rule(prefix: &str, value: &str) -> String {
 
 /// What the node's checks of passwords need to know, when a session asks for one.
 pub fn own_connection(address: SocketAddr) -> Connection {
-    Connection { address, certified_user: None, exposed: false, tls: false, client: <_>::default() }
+    Connection {
+        address,
+        certified_user: None,
+        certified_incarnation: None,
+        proxies: None,
+        exposed: false,
+        tls: false,
+        client: <_>::default(),
+    }
 }
 
 #[cfg(test)]

@@ -154,12 +154,14 @@ pub fn credentials(args: &[Bytes]) -> Option<(Bytes, Bytes)> {
     }
 }
 
-/// ACL SETUSER name [rule ...], with its passwords sealed.
+/// ACL SETUSER name [rule ...], with its passwords and access keys sealed.
 fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, CommandError> {
     let rules = gather(&args[3..])?;
     rules.iter().try_for_each(|word| check(word).map_err(|why| rule_error(word, why)))?;
     let user = server.guard.user(&args[2]);
-    let is_secret = |word: &Bytes| matches!(word.first(), Some(b'>' | b'<' | b'#' | b'!'));
+    let is_secret = |word: &Bytes| {
+        matches!(word.first(), Some(b'>' | b'<' | b'#' | b'!')) || word.starts_with(b"accesskey:")
+    };
     let rules = match rules.iter().any(is_secret) {
         false => rules,
         true => {
@@ -178,6 +180,7 @@ fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, CommandEr
             let Some(book) = &server.options.policy.book else { return Ok(Ready::Now) };
             match book.ask((conn.id, &conn.address), Task::Seal { words: rules, seals }) {
                 Some(Done::Sealed(words)) => words,
+                Some(Done::Refused(why)) => return Err(format!("ERR {why}").into()),
                 Some(Done::Proven(_)) | None => return Ok(Ready::Later),
             }
         }

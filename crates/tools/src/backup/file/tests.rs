@@ -62,7 +62,7 @@ fn written(parts: &[Part]) -> Vec<u8> {
         std::process::id(),
         std::thread::current().id()
     ));
-    let mut output = Output::begin(File::create(&path).unwrap(), true, &parts[0]).unwrap();
+    let mut output = Output::begin(File::create(&path).unwrap(), true, None, &parts[0]).unwrap();
     for part in &parts[1..] {
         let place = output.place();
         output.put(&Part::Keys { database: 3, keys: vec![] }).unwrap();
@@ -107,8 +107,32 @@ fn no_damage_goes_unnoticed() {
         damaged[cut] ^= 1 << random.below(8);
         assert!(read(&damaged).is_err(), "a bit at {cut}");
     }
-    assert!(read(b"UNDERPIN BACKUP 5\n").unwrap_err().contains("format 5"));
+    assert!(read(b"UNDERPIN BACKUP 6\n").unwrap_err().contains("format 6"));
     assert!(
         read(b"{\"key\":\"a\",\"value\":\"1\"}\n").unwrap_err().contains("not an Underpin backup")
     );
+}
+
+#[test]
+fn an_encrypted_backup_opens_with_its_key_also_after_it_has_started_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let secret = |letter: &str| {
+        std::fs::write(folder.path().join("key"), letter.repeat(32)).unwrap();
+        Secret::read(&folder.path().join("key")).unwrap()
+    };
+    let (parts, path) = (parts(), folder.path().join("backup"));
+    let file = File::create(&path).unwrap();
+    let mut output = Output::begin(file, true, Some(&secret("a")), &parts[0]).unwrap();
+    let start = output.place();
+    output.put(&parts[2]).unwrap();
+    assert!(output.go_back(start).unwrap());
+    parts[1..].iter().for_each(|part| output.put(part).unwrap());
+    output.finish().unwrap();
+    let read = |letter| {
+        let mut input = Input::open(File::open(&path).unwrap())?;
+        input.unlock(Some(&secret(letter)))?;
+        std::iter::from_fn(|| input.next().transpose()).collect::<Result<Vec<_>, String>>()
+    };
+    assert_eq!(read("a").unwrap()[..parts.len()], parts);
+    assert!(read("b").unwrap_err().contains("another key"));
 }

@@ -1,0 +1,62 @@
+//! Keeps the password of a source sealed wherever it is stored.
+
+use super::fence::{self, FormerSource};
+use super::state::{BUCKET, CONFIG, Config};
+use super::{Replica, Source};
+use bytes::Bytes;
+use kit::secrets::Row;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use sql_types::{Error, Result};
+
+const PURPOSE: &str = "source password";
+/// MySQL's number for a replica that cannot go on.
+const FATAL: u16 = 1593;
+
+/// The rows that have a source's password.
+pub const SECRETS: &[Row] = &[row::<Config>(CONFIG), row::<FormerSource>(fence::KEY)];
+
+trait HasSource: Serialize + DeserializeOwned {
+    fn source(&mut self) -> &mut Source;
+}
+
+impl Replica {
+    /// The text to store for a password that a statement gives.
+    pub async fn seal_password(&self, password: &str) -> Result<String> {
+        let sealed = self.secrets.seal(password, PURPOSE).await;
+        sealed.map_err(|why| Error::new(FATAL, format!("SOURCE_PASSWORD was not stored: {why}")))
+    }
+}
+
+impl Source {
+    pub(super) fn open_password(&self) -> Result<String> {
+        let opened = self.keys.open(&self.password, PURPOSE);
+        opened.map_err(|why| Error::new(FATAL, format!("Cannot read the source's password: {why}")))
+    }
+}
+
+impl HasSource for Config {
+    fn source(&mut self) -> &mut Source {
+        &mut self.source
+    }
+}
+
+impl HasSource for FormerSource {
+    fn source(&mut self) -> &mut Source {
+        &mut self.source
+    }
+}
+
+const fn row<T: HasSource>(key: &'static str) -> Row {
+    Row { bucket: BUCKET, key, purpose: PURPOSE, get: get::<T>, set: set::<T> }
+}
+
+fn get<T: HasSource>(value: &[u8]) -> Option<String> {
+    Some(crate::decode::<T>(value).ok()?.source().password.clone()).filter(|it| !it.is_empty())
+}
+
+fn set<T: HasSource>(value: &[u8], stored: &str) -> Option<Bytes> {
+    let mut record = crate::decode::<T>(value).ok()?;
+    stored.clone_into(&mut record.source().password);
+    Some(crate::encode(&record))
+}
