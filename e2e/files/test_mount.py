@@ -310,3 +310,12 @@ def test_only_one_of_two_mounts_creates_an_empty_file_exclusively(root, other):
     with pytest.raises(OSError) as raised:
         os.close(second)
     assert raised.value.errno == errno.ESTALE
+
+
+def test_one_redirection_leaves_one_version(s3, bucket, root):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    ten = "for n in $(seq 10); do head -c 1000 /dev/urandom; done"
+    for script in [f"{ten} > f", f"{ten} >> f", "echo new > f"]:
+        subprocess.run(["sh", "-c", script], cwd=root, check=True)
+    versions = s3.list_object_versions(Bucket=bucket)["Versions"]
+    assert [it["Size"] for it in versions] == [4, 20_000, 10_000]

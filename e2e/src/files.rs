@@ -141,6 +141,27 @@ pub fn minio() -> PathBuf {
     })
 }
 
+/// The folder with OpenTofu and its AWS provider: `UNDERPIN_TOFU`, or one with conda-forge's packages,
+/// which the first call installs.
+pub fn tofu() -> PathBuf {
+    std::env::var_os("UNDERPIN_TOFU").map(PathBuf::from).unwrap_or_else(|| {
+        let prefix = place::target().join("tofu");
+        if !prefix.join("bin/tofu").exists() {
+            let mut install = Command::new("micromamba");
+            install.args([
+                "create",
+                "-y",
+                "-c",
+                "conda-forge",
+                "opentofu",
+                "terraform-provider-aws",
+            ]);
+            succeed(install.arg("-p").arg(&prefix));
+        }
+        prefix
+    })
+}
+
 /// Runs a program that must succeed, and returns what it printed.
 pub fn succeed(command: &mut Command) -> String {
     let output = command.output().expect("the program starts");

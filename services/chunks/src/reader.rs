@@ -12,8 +12,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many fragments are fetched ahead of the caller.
-pub const READ_AHEAD: usize = 3;
+/// How many fragments are fetched beyond the one that the caller gets, unless it wants fewer.
+pub const READ_AHEAD: usize = 2;
 /// After this time without an answer, one more node is asked.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
 
@@ -48,11 +48,26 @@ impl Reader {
 
     /// The next bytes, at most 1 MiB, or `None` at the end. They have passed their checksum.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        while self.in_flight.len() < READ_AHEAD && self.request_next() {}
+        self.next_with(READ_AHEAD).await
+    }
+
+    /// The same, and it fetches up to `ahead` further fragments meanwhile.
+    pub async fn next_with(&mut self, ahead: usize) -> Result<Option<Bytes>, Error> {
+        while self.in_flight.len() <= ahead && self.request_next() {}
         match self.in_flight.pop_front() {
             Some(task) => task.await.map(Some),
             None => Ok(None),
         }
+    }
+
+    /// How many fragments it holds, or is fetching, beyond those that it has returned.
+    pub fn ahead(&self) -> usize {
+        self.in_flight.len()
+    }
+
+    /// How many bytes it has not begun to fetch.
+    pub fn unrequested_bytes(&self) -> u64 {
+        self.spans.iter().map(|(_, _, span)| span.end - span.start).sum()
     }
 
     /// Requests the next fragment, and returns whether there was one.

@@ -45,6 +45,16 @@ pub const SETTINGS: &[Setting] = &[
         ],
     },
     Setting {
+        key: "disk_encryption",
+        kind: SettingKind::Choice(&["none", "aes256"]),
+        default: "none",
+        dev: None,
+        about: &[
+            "With `aes256`, you declare that all disks of all nodes are encrypted, for example with",
+            "LUKS. S3 then accepts and reports the encryption AES256. The node does not check that.",
+        ],
+    },
+    Setting {
         key: "rebalance_bytes_per_second",
         kind: SettingKind::Bytes(0, 1 << 40),
         default: "33554432",

@@ -76,6 +76,20 @@ fn deep_a_quota_holds_on_every_route_that_writes() {
 }
 
 #[test]
+fn encryption_storage_classes_and_lifecycle_rules_are_read_back() {
+    let settings = "disk_encryption = 'aes256'\nlifecycle_interval_ms = 500\n";
+    succeed(&mut FileServers::start(1, settings).pytest("test_labels.py"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_opentofu_manages_a_bucket_and_keeps_its_state_in_another() {
+    let tofu = underpin_e2e::files::tofu();
+    let nodes = FileServers::start(1, "disk_encryption = 'aes256'\n");
+    succeed(nodes.pytest("test_tofu.py").env("UNDERPIN_TOFU", tofu));
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_rclone_synchronizes_a_tree() {
     succeed(&mut FileServers::start(1, "").pytest("test_tools.py::test_rclone"));

@@ -8,6 +8,7 @@ fn a_mount_reads_writes_and_locks_files() {
         "test_mount.py::test_files_are_read_at_any_offset",
         "test_mount.py::test_writes_appear_when_a_file_is_closed",
         "test_mount.py::test_shell_tools",
+        "test_mount.py::test_one_redirection_leaves_one_version",
         "test_mount_locks.py::test_a_lock_file_guards_another_file",
     ];
     run(&tests, "6");

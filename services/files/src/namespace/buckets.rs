@@ -5,11 +5,11 @@
 //! afterwards, and undoes it. In case it fails before that, the deletion leaves a tombstone, by
 //! which a background task and the next creation of the bucket find such objects.
 
-use super::quota::{self, Tally};
+use super::quota::{self, OnDeletion, Tally};
 use super::rows::Row;
 use super::{Bucket, FILES, Namespace, Versioning, Versions, bucket_key, head_key, tombstone_key};
 use crate::error::{Code, Error, Result, ensure};
-use handle::db::{self, Range, Transaction, Version, Write};
+use handle::db::{Range, Transaction};
 
 /// How long a tombstone stays at least, which is far longer than a transaction may take.
 const TOMBSTONE_MS: u64 = 3_600_000;
@@ -28,12 +28,16 @@ impl Namespace {
 
     pub async fn create_bucket(&self, bucket: Bucket) -> Result<()> {
         self.clear_deleted_bucket(&bucket.name).await?;
-        let (key, created_ms) = (bucket_key(&bucket.name), self.now_ms().await?);
-        let row = Write::set(Bucket { created_ms, ..bucket }.encode());
-        match self.db.compare_and_set(&FILES, key, Version::ABSENT, row).await {
-            Err(db::Error::Conflict) => Err(Bucket::exists()),
-            result => Ok(result.map(drop)?),
-        }
+        let bucket = &Bucket { created_ms: self.now_ms().await?, ..bucket };
+        let create = |txn: Transaction| async move {
+            if txn.get(&FILES, bucket_key(&bucket.name)).await?.is_some() {
+                return Err(Bucket::exists());
+            }
+            let quota = quota::inherit(&txn, &bucket.name).await?.or(bucket.quota);
+            txn.set(&FILES, bucket_key(&bucket.name), Bucket { quota, ..bucket.clone() }.encode());
+            Ok(())
+        };
+        self.db.transact(create).await
     }
 
     pub async fn change_bucket(
@@ -68,9 +72,9 @@ impl Namespace {
     }
 
     /// Deletes a bucket that has no versions and no delete markers, and aborts its uploads.
-    pub async fn delete_bucket(&self, name: &str) -> Result<()> {
+    pub async fn delete_bucket(&self, name: &str, on_deletion: OnDeletion) -> Result<()> {
         let delete = |txn: Transaction| async move {
-            let has_quota = read(&txn, name).await?.quota.is_some();
+            let bucket = read(&txn, name).await?;
             let objects = txn.range(&FILES, &Range::prefix(head_key(name, "")).limit(1)).await?;
             let why = "The bucket is not empty. Delete all objects and their versions first.";
             ensure(objects.is_empty(), Code::BucketNotEmpty, why)?;
@@ -78,9 +82,7 @@ impl Namespace {
             let Some((key, value)) = txn.range(&FILES, &uploads).await?.pop() else {
                 txn.delete(&FILES, bucket_key(name));
                 txn.set(&FILES, tombstone_key(name), self.now_ms().await?.to_string());
-                if has_quota {
-                    quota::forget(&txn, name);
-                }
+                quota::end(&txn, &bucket, on_deletion);
                 return Ok::<_, Error>(true);
             };
             self.discard_upload(&txn, &Tally::default(), key, &Row::decode(value)?).await?;

@@ -46,6 +46,8 @@ pub struct Condition {
     pub keeps_attributes: bool,
     /// Whether the request names an ACL, which may be the default one.
     pub sets_acl: bool,
+    /// Whether an upload deletes the version that it replaces, unless that is locked.
+    pub drops_version: bool,
 }
 
 /// A version of a key, or its latest one.
@@ -218,7 +220,15 @@ impl Namespace {
                 // sequence is in the condition.
                 self.chunks.share(&txn, &object.extents()[..object.extents().len() - 1]).await?;
             }
-            versions.push(object).await
+            let dropped = versions.current().filter(|_| condition.drops_version).cloned();
+            let stored = versions.push(object).await?;
+            // Without versioning, the new object has taken its place already.
+            if let Some(dropped) = dropped.filter(|it| it.version() != stored.version())
+                && !versions.is_locked(&dropped).await?
+            {
+                versions.remove(dropped.version(), Bypass::Nothing).await?;
+            }
+            Ok(stored)
         };
         let stored = self.transact_in(bucket, put).await?;
         self.confirm_bucket(bucket, key).await.map(|()| stored)

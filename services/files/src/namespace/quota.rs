@@ -8,6 +8,9 @@
 //! | `nc` bucket | a counter of its *churn*: the bytes of all rows that were written or deleted |
 //! | `nm` bucket | the mark of its last *recount*, which expires when the next one is due |
 //!
+//! If a user who may not remove the quota deletes the bucket, the row `nk` bucket *keeps* the quota
+//! for the next bucket of that name.
+//!
 //! A write adds its growth to the counter before it commits, and is refused if the sum exceeds the
 //! quota. So writers on all nodes together stay within it, and they do not conflict. What a write
 //! frees is subtracted after its commit.
@@ -33,6 +36,7 @@ use std::time::Duration;
 const USED: &str = "nu";
 const CHURN: &str = "nc";
 const MARK: &str = "nm";
+const KEPT: &str = "nk";
 // The values of the mark.
 const NEW: &str = "new";
 const COUNTING: &str = "counting";
@@ -76,6 +80,14 @@ pub struct Usage {
     pub is_counting: bool,
 }
 
+/// What becomes of a bucket's quota when the bucket is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnDeletion {
+    Forget,
+    /// The next bucket of that name gets it.
+    Keep,
+}
+
 /// What an upload replaces, if that exists.
 #[derive(Clone, Copy)]
 pub enum Target<'a> {
@@ -108,10 +120,7 @@ impl Namespace {
             match (bucket.quota, quota) {
                 (_, None) => forget(&txn, name),
                 (Some(_), Some(_)) => txn.delete(&FILES, key(MARK, name)),
-                (None, Some(_)) => {
-                    txn.set(&FILES, key(USED, name), "0");
-                    txn.set(&FILES, key(MARK, name), NEW);
-                }
+                (None, Some(_)) => begin(&txn, name),
             }
             txn.set(&FILES, bucket_key(name), Bucket { quota, ..bucket }.encode());
             Ok(())
@@ -309,9 +318,31 @@ impl Recount<'_> {
     }
 }
 
+/// Ends the quota of a bucket that is being deleted.
+pub(super) fn end(txn: &Transaction, bucket: &Bucket, how: OnDeletion) {
+    let Some(quota) = bucket.quota else { return };
+    forget(txn, &bucket.name);
+    if how == OnDeletion::Keep {
+        txn.set(&FILES, key(KEPT, &bucket.name), quota.to_string());
+    }
+}
+
+/// The quota that a deleted bucket has left to the one that is being created.
+pub(super) async fn inherit(txn: &Transaction, name: &str) -> Result<Option<u64>> {
+    let Some(kept) = txn.get(&FILES, key(KEPT, name)).await? else { return Ok(None) };
+    txn.delete(&FILES, key(KEPT, name));
+    begin(txn, name);
+    Ok(str::from_utf8(&kept).ok().and_then(|bytes| bytes.parse().ok()))
+}
+
+fn begin(txn: &Transaction, name: &str) {
+    txn.set(&FILES, key(USED, name), "0");
+    txn.set(&FILES, key(MARK, name), NEW);
+}
+
 /// Deletes the rows of a bucket's quota.
-pub(super) fn forget(txn: &Transaction, name: &str) {
-    [USED, CHURN, MARK].into_iter().for_each(|kind| txn.delete(&FILES, key(kind, name)));
+fn forget(txn: &Transaction, name: &str) {
+    [USED, CHURN, MARK, KEPT].into_iter().for_each(|kind| txn.delete(&FILES, key(kind, name)));
 }
 
 /// Ceph has this status and code too. No client repeats the request.

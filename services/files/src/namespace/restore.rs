@@ -94,7 +94,7 @@ fn keep_safeguards(saved: &mut Bucket, own: Bucket) {
     }
     let is_public = |json| Policy::parse(json, Some(&own.name)).is_ok_and(|it| it.is_public());
     if block.refuses_policies && saved.policy.as_deref().is_some_and(is_public) {
-        saved.policy = own.policy;
+        (saved.policy, options.grantees) = (own.policy, own.options.grantees);
     }
     if !own.options.subscriptions.is_empty() {
         options.subscriptions = own.options.subscriptions;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use chunks::{BlobId, Extent, Redundancy};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 const FORMAT: u8 = 1;
@@ -55,6 +56,16 @@ pub struct BucketOptions {
     /// Once it is set, it stays, and versioning stays enabled.
     pub lock: Option<BucketLock>,
     pub subscriptions: Vec<Subscription>,
+    // The release before 0.3.0 refuses a row with any of the following.
+    /// The [users](crate::rules::grantees) to whom the policy grants something.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub grantees: BTreeMap<String, u64>,
+    /// `BucketKeyEnabled`, which has no effect. Clients expect to read it back.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_bucket_key: bool,
+    /// The same for the lifecycle's minimum size of transitions, if it is `varies_by_storage_class`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub transition_size_varies: bool,
 }
 
 /// The extension of the row of a version or an upload.
@@ -241,7 +252,7 @@ pub trait Row: Sized {
         out.u8(if is_extended { EXTENDED_FORMAT } else { FORMAT });
         self.write(&mut out);
         if is_extended {
-            out.raw(&serde_json::to_vec(&self.extension()).expect("it has no map"));
+            out.raw(&serde_json::to_vec(&self.extension()).expect("all keys are texts"));
         }
         out.finish()
     }

@@ -6,6 +6,7 @@ use super::objects::{Amendment, Condition, Deletion, Source};
 use super::restore::{Restored, is_counted_row};
 use super::*;
 use crate::error::Code;
+use crate::namespace::quota::OnDeletion;
 use crate::rules::lifecycle;
 use base::Random;
 use chunks::testing::MemoryCluster;
@@ -96,7 +97,7 @@ async fn a_merge_adds_missing_versions_in_their_order() {
 #[tokio::test(start_paused = true)]
 async fn a_write_that_races_with_the_deletion_of_its_bucket_is_undone() {
     let (namespace, bucket, _) = start(Versioning::Enabled).await;
-    namespace.delete_bucket("b").await.unwrap();
+    namespace.delete_bucket("b", OnDeletion::Forget).await.unwrap();
     let refusal = put(&namespace, &bucket, "k", "late").await.unwrap_err();
     assert_eq!(*refusal.0.code(), Code::NoSuchBucket);
     assert!(versions(&namespace).await.is_empty());
@@ -193,7 +194,7 @@ async fn random_operations_count_references_exactly() {
     }
     namespace.db.sleep(Duration::from_secs(10)).await;
     assert_eq!(cluster.disk(1).used(), 0);
-    namespace.delete_bucket("b").await.unwrap();
+    namespace.delete_bucket("b", OnDeletion::Forget).await.unwrap();
 }
 
 /// The used bytes, once no recount is due.
@@ -477,7 +478,7 @@ async fn create_again(namespace: &Namespace) {
 /// A deleted bucket with an object whose writer has died right after its commit.
 async fn with_an_object_left_behind() -> Namespace {
     let (namespace, bucket, _) = start(Versioning::Enabled).await;
-    namespace.delete_bucket("b").await.unwrap();
+    namespace.delete_bucket("b", OnDeletion::Forget).await.unwrap();
     let mut write = Box::pin(put(&namespace, &bucket, "k", "late"));
     while versions(&namespace).await.is_empty() {
         assert!(write.as_mut().now_or_never().is_none());
@@ -502,7 +503,7 @@ async fn an_object_that_was_left_in_a_deleted_bucket_is_removed() {
 async fn restored_objects_stay_while_their_deleted_bucket_has_yet_to_come() {
     let (original, ..) = with_three_versions().await;
     let (namespace, ..) = start(Versioning::Enabled).await;
-    namespace.delete_bucket("b").await.unwrap();
+    namespace.delete_bucket("b", OnDeletion::Forget).await.unwrap();
     Backup::of(&original).await.restore(&namespace).await;
     namespace.clear_deleted_buckets().await.unwrap();
     assert_eq!(etags(&namespace).await, "3,2,1");
@@ -512,7 +513,7 @@ async fn restored_objects_stay_while_their_deleted_bucket_has_yet_to_come() {
 async fn a_write_that_was_undone_is_not_acknowledged_in_a_new_bucket_of_the_same_name() {
     for steps in 0.. {
         let (namespace, bucket, _) = start(Versioning::Enabled).await;
-        namespace.delete_bucket("b").await.unwrap();
+        namespace.delete_bucket("b", OnDeletion::Forget).await.unwrap();
         let write = put(&namespace, &bucket, "k", "late");
         let Some(result) = interrupted(steps, write, create_again(&namespace)).await else {
             return assert!(steps > 2);

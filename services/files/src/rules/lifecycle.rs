@@ -1,16 +1,16 @@
 //! Expires objects, old versions, delete markers and abandoned uploads.
 //!
-//! The live node with the lowest number applies the rules. Each deletion is a transaction that
-//! judges the version again, so a key that was just rewritten stays, and two nodes do no harm.
+//! The live node with the lowest number applies the rules. The transaction that deletes a batch of
+//! versions judges each again, so a key that was just rewritten stays, and two nodes do no harm.
 
-use super::from_xml;
+use super::{from_xml, grantees};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::listing::Query;
 use crate::namespace::lock::{Bypass, DAY_MS};
 use crate::namespace::multipart::UploadName;
 use crate::namespace::quota::Tally;
 use crate::namespace::rows::Pairs;
-use crate::namespace::{Bucket, Namespace, Object, Upload, VersionId, Versions};
+use crate::namespace::{Bucket, FILES, Namespace, Object, Upload, VersionId, Versions, head_key};
 use crate::s3::time;
 use handle::db::Transaction;
 use kit::Context;
@@ -19,6 +19,16 @@ use s3s::dto::{BucketLifecycleConfiguration, LifecycleRule, Tag};
 use std::time::Duration;
 
 const PAGE: usize = 500;
+/// How many versions share a transaction. Delete markers move rows of up to 16 KiB.
+const EXPIRED_AT_ONCE: usize = 100;
+
+/// A listed version that a rule expires.
+struct Due<'a> {
+    key: &'a str,
+    listed: &'a Object,
+    /// See [`Rule::expires`].
+    noncurrent_rank: Option<i32>,
+}
 
 /// An enabled rule.
 #[derive(Debug, Default)]
@@ -68,6 +78,31 @@ pub fn check_new(rule: &LifecycleRule) -> Result<()> {
     ensure(kept >= 0, Code::InvalidArgument, "NewerNoncurrentVersions cannot be negative.")
 }
 
+/// Stores a rule that keeps some versions and names no days with 0 days. Earlier versions stored
+/// such a part beside other actions and ignored it, and it must not begin to delete by an upgrade.
+/// They refuse 0 days, so that has to wait until the upgrade is finalized.
+pub fn as_stored(rule: &mut LifecycleRule, is_finalized: bool) -> Result<()> {
+    let has_other_action =
+        rule.expiration.is_some() || rule.abort_incomplete_multipart_upload.is_some();
+    if let Some(noncurrent) = &mut rule.noncurrent_version_expiration
+        && noncurrent.newer_noncurrent_versions > Some(0)
+        && noncurrent.noncurrent_days.is_none_or(|days| days == 0)
+    {
+        let why = "NewerNoncurrentVersions needs NoncurrentDays until the cluster's upgrade is finalized.";
+        let was_ignored = has_other_action && noncurrent.noncurrent_days.is_none();
+        ensure(is_finalized || was_ignored, Code::InvalidRequest, why)?;
+        noncurrent.noncurrent_days = is_finalized.then_some(0);
+    }
+    Ok(())
+}
+
+/// Undoes [`as_stored`].
+pub fn as_shown(rule: &mut LifecycleRule) {
+    if let Some(noncurrent) = &mut rule.noncurrent_version_expiration {
+        noncurrent.noncurrent_days.take_if(|days| *days == 0);
+    }
+}
+
 /// Starts the task that applies all buckets' rules.
 pub fn spawn(context: &Context, namespace: &Namespace) {
     let (db, context, namespace) = (&namespace.db, context.clone(), namespace.clone());
@@ -87,6 +122,9 @@ async fn run(context: Context, namespace: Namespace) {
             tracing::debug!(%error, "the clearing of deleted buckets was interrupted");
         }
         for bucket in namespace.buckets().await.unwrap_or_default() {
+            if let Err(Error(error)) = grantees::bind_new(&context, &namespace, &bucket).await {
+                tracing::debug!(bucket = bucket.name, %error, "a policy's users were not bound");
+            }
             let applied =
                 async { apply(&namespace, &bucket, namespace.now_ms().await?, abandoned_ms).await };
             if let Err(Error(error)) = applied.await {
@@ -155,14 +193,18 @@ async fn expire_versions(
         let (prefix, limit) = (&rule.prefix, PAGE);
         let query = Query { bucket: &bucket.name, prefix, marker: &marker, limit, delimiter: "" };
         let page = namespace.list_versions(query, after).await?;
+        let mut due = Vec::new();
         for (key, (object, is_latest)) in &page.entries {
             let rank = (!*is_latest).then_some(newer_noncurrent);
             newer_noncurrent = rank.map_or(0, |rank| rank + 1);
             // A locked version can get a delete marker, and stays until its lock has ended.
             let stays = rank.is_some() && object.attributes.lock.protects(now_ms);
             if !stays && rule.expires(object, rank, now_ms) {
-                expire(namespace, bucket, key, object, rule, rank, now_ms).await?;
+                due.push(Due { key, listed: object, noncurrent_rank: rank });
             }
+        }
+        for batch in due.chunks(EXPIRED_AT_ONCE) {
+            expire_batch(namespace, bucket, batch, rule, now_ms).await?;
         }
         // A long run must not go on with rules that have been changed.
         let is_current = namespace.bucket(&bucket.name).await?.as_ref() == Some(bucket);
@@ -171,35 +213,42 @@ async fn expire_versions(
     }
 }
 
-async fn expire(
+async fn expire_batch(
     namespace: &Namespace,
     bucket: &Bucket,
-    key: &str,
-    listed: &Object,
+    batch: &[Due<'_>],
     rule: &Rule,
-    noncurrent_rank: Option<i32>,
     now_ms: u64,
 ) -> Result<()> {
-    let is_expired = |object: &Object| rule.expires(object, noncurrent_rank, now_ms);
-    let kept = rule.noncurrent_kept.max(0) as usize;
-    let expire = |txn: Transaction, tally: Tally| async move {
-        let mut versions = Versions::load(namespace, &txn, bucket, key).await?.counted_by(&tally);
-        let now = versions.get(Some(listed.version())).await?;
-        let is_latest = versions.latest().is_some_and(|it| it.sequence == listed.sequence);
-        let now = now.filter(|now| now.sequence == listed.sequence && is_expired(now));
-        let Some(now) = now.filter(|_| is_latest == noncurrent_rank.is_none()) else {
-            return Ok(None);
-        };
-        match (is_latest, listed.is_delete_marker()) {
-            (true, false) => versions.delete().await,
-            (true, true) if versions.has_history() => Ok(None),
-            // Newer versions may have been deleted since the listing.
-            (false, _) if !versions.has_newer_noncurrent(&now, kept).await? => Ok(None),
-            _ if versions.is_locked(&now).await? => Ok(None),
-            _ => versions.remove(listed.version(), Bypass::Nothing).await,
+    let expire_all = |txn: Transaction, tally: Tally| async move {
+        let heads = Vec::from_iter(batch.iter().map(|due| head_key(&bucket.name, due.key)));
+        txn.get_many(&FILES, heads).await?;
+        for due in batch {
+            let versions = Versions::load(namespace, &txn, bucket, due.key).await?;
+            expire(versions.counted_by(&tally), due, rule, now_ms).await?;
         }
+        Ok(())
     };
-    namespace.transact_in(bucket, expire).await.map(drop)
+    namespace.transact_in(bucket, expire_all).await
+}
+
+async fn expire(mut versions: Versions<'_>, due: &Due<'_>, rule: &Rule, now_ms: u64) -> Result<()> {
+    let Due { listed, noncurrent_rank, .. } = *due;
+    let kept = rule.noncurrent_kept.max(0) as usize;
+    let now = versions.get(Some(listed.version())).await?;
+    let is_latest = versions.latest().is_some_and(|it| it.sequence == listed.sequence);
+    let now = now.filter(|now| {
+        now.sequence == listed.sequence && rule.expires(now, noncurrent_rank, now_ms)
+    });
+    let Some(now) = now.filter(|_| is_latest == noncurrent_rank.is_none()) else { return Ok(()) };
+    match (is_latest, listed.is_delete_marker()) {
+        (true, false) => versions.delete().await.map(drop),
+        (true, true) if versions.has_history() => Ok(()),
+        // Newer versions may have been deleted since the listing.
+        (false, _) if !versions.has_newer_noncurrent(&now, kept).await? => Ok(()),
+        _ if versions.is_locked(&now).await? => Ok(()),
+        _ => versions.remove(listed.version(), Bypass::Nothing).await.map(drop),
+    }
 }
 
 impl Rule {
@@ -228,7 +277,9 @@ impl Rule {
                 .abort_incomplete_multipart_upload
                 .and_then(|it| it.days_after_initiation),
         };
-        let mut days = [rule.days, rule.noncurrent_days, rule.upload_days].into_iter().flatten();
+        let noncurrent_days =
+            rule.noncurrent_days.filter(|days| *days != 0 || rule.noncurrent_kept <= 0);
+        let mut days = [rule.days, noncurrent_days, rule.upload_days].into_iter().flatten();
         ensure(days.all(|days| days > 0), Code::InvalidArgument, "Days must be positive.")?;
         let has_action = rule.expires_versions()
             || rule.upload_days.is_some()
@@ -263,7 +314,8 @@ impl Rule {
                 None => is_old || self.removes_markers && object.is_delete_marker(),
                 Some(rank) => {
                     rank >= self.noncurrent_kept
-                        && is_due(object.superseded_ms, self.noncurrent_days, now_ms)
+                        && (self.noncurrent_days == Some(0)
+                            || is_due(object.superseded_ms, self.noncurrent_days, now_ms))
                 }
             }
     }

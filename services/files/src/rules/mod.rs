@@ -3,6 +3,7 @@
 mod conditions;
 pub mod cors;
 pub mod facts;
+pub mod grantees;
 pub mod lifecycle;
 mod pattern;
 pub mod policy;

@@ -45,6 +45,7 @@ struct Selection<T> {
 enum Principal {
     /// Also a client without a login.
     Everyone,
+    /// One to whom something is granted.
     User(String),
     /// The users whose names match a pattern.
     Users(String),
@@ -93,6 +94,21 @@ impl Policy {
                 && statement.conditions.iter().all(holds)
         };
         self.0.iter().filter(applies).map(|statement| statement.effect).max()
+    }
+
+    /// The names that it allows something, or exempts from a `Deny`.
+    pub fn grantees(&self) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .flat_map(|statement| &statement.principals.items)
+            .filter_map(Principal::grantee)
+    }
+
+    /// Takes a name out of those.
+    pub fn remove_grantee(&mut self, name: &str) {
+        for statement in &mut self.0 {
+            statement.principals.items.retain(|principal| principal.grantee() != Some(name));
+        }
     }
 
     /// Whether it allows anything to all clients without a login, wherever they are.
@@ -234,11 +250,7 @@ impl Principal {
     /// Whom a name or a user's ARN stands for. Users have neither an account nor a path, so a `Deny`
     /// of an account or a pattern covers all whom it could mean.
     fn named(name: &str, effect: Effect) -> Vec<Principal> {
-        let in_arn = name.split_once(":user/").filter(|_| name.starts_with("arn:"));
-        let (whole, last) = match in_arn {
-            Some((_, path)) => (path, path.rsplit('/').next().unwrap_or(path)),
-            None => (name, name),
-        };
+        let [whole, last] = names_of(name);
         match effect {
             _ if name == "*" => vec![Principal::Everyone],
             Effect::Deny if whole == "*" => vec![Principal::Everyone],
@@ -249,6 +261,13 @@ impl Principal {
         }
     }
 
+    fn grantee(&self) -> Option<&str> {
+        match self {
+            Principal::User(name) => Some(name),
+            Principal::Everyone | Principal::Users(_) => None,
+        }
+    }
+
     fn includes(&self, user: Option<&str>) -> bool {
         match (self, user) {
             (Principal::Everyone, _) => true,
@@ -256,6 +275,14 @@ impl Principal {
             (Principal::Users(pattern), Some(user)) => wildcard_matches(pattern, user),
             (_, None) => false,
         }
+    }
+}
+
+/// The names that a principal can mean: that in an ARN with its path, and without.
+pub fn names_of(principal: &str) -> [&str; 2] {
+    match principal.split_once(":user/").filter(|_| principal.starts_with("arn:")) {
+        Some((_, path)) => [path, path.rsplit('/').next().unwrap_or(path)],
+        None => [principal, principal],
     }
 }
 

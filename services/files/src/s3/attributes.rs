@@ -13,6 +13,11 @@ pub const OWNER: &str = "underpin";
 /// Our own header, with which a write keeps the attributes of the object that it replaces.
 pub const KEEP: &str = "x-underpin-keep-attributes";
 
+/// Our own header, with which a mount says that the version that it replaces was an unfinished state
+/// of the same file.
+pub const SUPERSEDE: &str = "x-underpin-supersede-version";
+
+const STORAGE_CLASS: &str = "x-amz-storage-class";
 const HEADERS_BYTES_MAX: usize = 8 << 10;
 
 /// The [`Attributes`] in one of the S3 library's inputs, which share no trait.
@@ -77,13 +82,35 @@ pub fn condition(headers: &HeaderMap) -> Result<Condition> {
         sequence: None,
         access: None,
         keeps_attributes,
+        drops_version: false,
         sets_acl: header(headers, "x-amz-acl").is_some_and(|name| !name.is_empty()),
     })
 }
 
-pub fn check_storage_class(class: Option<&str>) -> Result<()> {
-    let is_standard = matches!(class, None | Some("" | "STANDARD"));
-    ensure(is_standard, Code::InvalidStorageClass, "The only storage class is STANDARD.")
+/// The storage class that a write asks for, unless it is the standard one. It is only a label: the
+/// bucket decides how bytes are stored.
+pub fn storage_class_of(headers: &HeaderMap) -> Result<Option<&str>> {
+    match header(headers, STORAGE_CLASS) {
+        None | Some("" | "STANDARD") => Ok(None),
+        class @ Some("REDUCED_REDUNDANCY") => Ok(class),
+        Some(_) => {
+            let why = "The storage classes are STANDARD and REDUCED_REDUNDANCY.";
+            Err(Error::new(Code::InvalidStorageClass, why))
+        }
+    }
+}
+
+impl Attributes {
+    /// It is stored among the headers, where earlier versions keep and return it too.
+    pub fn storage_class(&self) -> String {
+        let stored = self.headers.iter().find(|(name, _)| name == STORAGE_CLASS);
+        stored.map_or("STANDARD", |(_, class)| class).to_owned()
+    }
+
+    pub fn set_storage_class(&mut self, class: Option<&str>) {
+        self.headers.retain(|(name, _)| name != STORAGE_CLASS);
+        self.headers.extend(class.map(|class| (STORAGE_CLASS.to_owned(), class.to_owned())));
+    }
 }
 
 /// The cluster owns every bucket and object.

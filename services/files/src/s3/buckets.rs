@@ -1,15 +1,16 @@
 //! Buckets and their configuration.
 
-use super::access::{self, Credentials, LIST, MANAGE, READ, WRITE, who};
+use super::access::{self, Credentials, LIST, MANAGE, QUOTA, READ, WRITE, who};
 use super::{Answer, Api, acls, answer, attributes, tags, time};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
 use crate::namespace::lock::BucketLock;
+use crate::namespace::quota::OnDeletion;
 use crate::namespace::rows::Attributes;
 use crate::namespace::{Bucket, Versioning};
 use crate::rules::facts::Details;
 use crate::rules::policy::Policy;
-use crate::rules::{cors, from_xml, lifecycle, to_xml};
+use crate::rules::{cors, from_xml, grantees, lifecycle, to_xml};
 use s3s::S3Request;
 use s3s::dto::{self, *};
 
@@ -56,8 +57,11 @@ pub async fn delete_bucket(
     api: &Api,
     request: S3Request<DeleteBucketInput>,
 ) -> Answer<DeleteBucketOutput> {
-    let bucket = manage(api, &who(&request), "s3:DeleteBucket").await?;
-    api.namespace.delete_bucket(&bucket.name).await?;
+    let visit = api.visit(&who(&request), &request.input.bucket).await?;
+    let bucket = visit.admit((MANAGE, "s3:DeleteBucket"), "")?;
+    let may_remove = visit.caller.as_ref().is_some_and(|it| api.context.may(it, &QUOTA, "*"));
+    let quota = if may_remove { OnDeletion::Forget } else { OnDeletion::Keep };
+    api.namespace.delete_bucket(&bucket.name, quota).await?;
     answer(Default::default())
 }
 
@@ -139,7 +143,11 @@ pub async fn get_bucket_policy(
     api: &Api,
     request: S3Request<GetBucketPolicyInput>,
 ) -> Answer<GetBucketPolicyOutput> {
-    let policy = manage(api, &who(&request), "s3:GetBucketPolicy").await?.policy;
+    let bucket = manage(api, &who(&request), "s3:GetBucketPolicy").await?;
+    if !bucket.options.grantees.is_empty() {
+        api.context.users().catch_up().await;
+    }
+    let policy = grantees::shown(&api.context, &bucket);
     ensure(policy.is_some(), Code::NoSuchBucketPolicy, "The bucket has no policy.")?;
     answer(GetBucketPolicyOutput { policy })
 }
@@ -154,7 +162,14 @@ pub async fn put_bucket_policy(
     let is_blocked = bucket.options.public_block.is_some_and(|block| block.refuses_policies);
     let why = "The bucket's public access block refuses public policies (BlockPublicPolicy).";
     ensure(!is_blocked || !policy.is_public(), Code::AccessDenied, why)?;
-    api.namespace.change_bucket(&bucket.name, &|it| it.policy = Some(json.clone())).await?;
+    if policy.grantees().next().is_some() {
+        // A grantee may just have been created through another node.
+        api.context.users().catch_up().await;
+    }
+    let bound = grantees::current(&api.context, &policy);
+    let set =
+        |it: &mut Bucket| (it.policy, it.options.grantees) = (Some(json.clone()), bound.clone());
+    api.namespace.change_bucket(&bucket.name, &set).await?;
     answer(Default::default())
 }
 
@@ -163,7 +178,8 @@ pub async fn delete_bucket_policy(
     request: S3Request<DeleteBucketPolicyInput>,
 ) -> Answer<DeleteBucketPolicyOutput> {
     let bucket = manage(api, &who(&request), "s3:DeleteBucketPolicy").await?;
-    api.namespace.change_bucket(&bucket.name, &|it| it.policy = None).await?;
+    let clear = |it: &mut Bucket| (it.policy, it.options.grantees) = Default::default();
+    api.namespace.change_bucket(&bucket.name, &clear).await?;
     answer(Default::default())
 }
 
@@ -205,8 +221,14 @@ pub async fn get_bucket_lifecycle_configuration(
     let why = "The bucket has no lifecycle rules.";
     let xml =
         bucket.lifecycle.ok_or_else(|| Error::new(Code::NoSuchLifecycleConfiguration, why))?;
-    let BucketLifecycleConfiguration { rules } = from_xml(&xml)?;
-    answer(GetBucketLifecycleConfigurationOutput { rules: Some(rules), ..Default::default() })
+    let BucketLifecycleConfiguration { mut rules } = from_xml(&xml)?;
+    rules.iter_mut().for_each(lifecycle::as_shown);
+    answer(GetBucketLifecycleConfigurationOutput {
+        rules: Some(rules),
+        transition_default_minimum_object_size: Some(minimum_size(
+            bucket.options.transition_size_varies,
+        )),
+    })
 }
 
 pub async fn put_bucket_lifecycle_configuration(
@@ -214,12 +236,35 @@ pub async fn put_bucket_lifecycle_configuration(
     request: S3Request<PutBucketLifecycleConfigurationInput>,
 ) -> Answer<PutBucketLifecycleConfigurationOutput> {
     let bucket = manage(api, &who(&request), "s3:PutLifecycleConfiguration").await?;
-    let configuration = request.input.lifecycle_configuration.unwrap_or_default();
+    let varies = match request.input.transition_default_minimum_object_size {
+        Some(size) if size == minimum_size(true) => api.is_finalized(),
+        Some(size) if size != minimum_size(false) => {
+            let why = "The minimum size is all_storage_classes_128K or varies_by_storage_class.";
+            return Err(Error::new(Code::InvalidArgument, why));
+        }
+        _ => false,
+    };
+    let mut configuration = request.input.lifecycle_configuration.unwrap_or_default();
+    for rule in &mut configuration.rules {
+        lifecycle::check_new(rule)?;
+        lifecycle::as_stored(rule, api.is_finalized())?;
+    }
     let xml = to_xml(&configuration)?;
-    configuration.rules.iter().try_for_each(lifecycle::check_new)?;
     lifecycle::parse(configuration)?;
-    api.namespace.change_bucket(&bucket.name, &|it| it.lifecycle = Some(xml.clone())).await?;
-    answer(Default::default())
+    let set = |it: &mut Bucket| {
+        (it.lifecycle, it.options.transition_size_varies) = (Some(xml.clone()), varies)
+    };
+    api.namespace.change_bucket(&bucket.name, &set).await?;
+    let transition_default_minimum_object_size = Some(minimum_size(varies));
+    answer(PutBucketLifecycleConfigurationOutput { transition_default_minimum_object_size })
+}
+
+/// There are no transitions, but Terraform waits until it reads back what it has set.
+fn minimum_size(varies: bool) -> TransitionDefaultMinimumObjectSize {
+    TransitionDefaultMinimumObjectSize::from_static(match varies {
+        true => TransitionDefaultMinimumObjectSize::VARIES_BY_STORAGE_CLASS,
+        false => TransitionDefaultMinimumObjectSize::ALL_STORAGE_CLASSES_128K,
+    })
 }
 
 pub async fn delete_bucket_lifecycle(

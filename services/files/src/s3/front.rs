@@ -4,7 +4,9 @@ use super::access::Credentials;
 use super::links::{self, HashedLink};
 use super::replay::{self, Verified};
 use super::screen::{self, Payload};
-use super::{Api, Operations, access, body, forms, header, headers, sessions, tags, xml};
+use super::{
+    Api, Operations, access, body, encryption, forms, header, headers, sessions, tags, xml,
+};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::rows::Pairs;
 use crate::rules::cors;
@@ -97,6 +99,8 @@ impl Front {
         let (bucket, key) = self.domains.target(&head);
         let cors = self.cors(&head, &bucket).await;
         let (request_id, is_sts) = (db.random(), is_sts(&head, &bucket));
+        let is_of_object = is_form(&head)
+            || !key.is_empty() && !matches!(method, Method::DELETE | Method::OPTIONS);
         let arrival = Arrival {
             connection,
             caller,
@@ -131,6 +135,9 @@ impl Front {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
         let (status, headers) = (response.status(), response.headers_mut());
+        if is_of_object && status.is_success() {
+            encryption::report(&self.api, headers);
+        }
         if status.as_u16() >= 400 {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
             if has_body {
@@ -154,7 +161,7 @@ impl Front {
         if is_sts(&head, &arrival.bucket) {
             return Box::pin(self.serve_sts(head, body, arrival)).await;
         }
-        let (payload, query) = screen::check(&mut head, &arrival)?;
+        let (payload, query) = screen::check(&self.api, &mut head, &arrival)?;
         if is_form(&head) {
             let form = forms::serve((&self.api, &self.lasting_service), head, body, arrival);
             return Box::pin(form).await;

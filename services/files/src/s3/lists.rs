@@ -153,7 +153,7 @@ pub async fn list_multipart_uploads(
         checksum_type: upload.checksum_type().map(Into::into),
         initiator: Some(initiator()),
         owner: Some(owner()),
-        storage_class: Some("STANDARD".to_owned().into()),
+        storage_class: Some(upload.attributes.storage_class().into()),
     };
     answer(ListMultipartUploadsOutput {
         bucket: Some(input.bucket.clone()),
@@ -232,7 +232,7 @@ impl<'a> Listing<'a> {
                 dto::DeleteMarkerEntry { key, last_modified, owner, version_id, is_latest };
             return out.content("DeleteMarker", &marker);
         }
-        let storage_class = Some("STANDARD".to_owned().into());
+        let storage_class = Some(object.attributes.storage_class().into());
         let rest = dto::ObjectVersion {
             e_tag,
             size,
@@ -253,7 +253,7 @@ impl<'a> Listing<'a> {
             e_tag: Some(ETag::Strong(object.etag.clone())),
             last_modified: Some(time::timestamp(object.modified_ms)),
             size: Some(object.size() as i64),
-            storage_class: Some("STANDARD".to_owned().into()),
+            storage_class: Some(object.attributes.storage_class().into()),
             owner: with_owner.then(owner),
             checksum_algorithm: checksum.map(|it| vec![it.algorithm.name().to_owned().into()]),
             checksum_type: checksum.map(|it| it.kind().to_owned().into()),

@@ -9,8 +9,8 @@
 //! | `access`, `sessions` | who the client is; temporary credentials |
 //! | `visit` | what it may do in a bucket |
 //! | `body`, `attributes` | receive and verify what a client uploads |
-//! | `buckets`, `acls`, `locks`, `notifications`, `tags`, `unset` | operations on settings |
-//! | `reads`, `summary`, `lists` | operations that read objects |
+//! | `buckets`, `acls`, `encryption`, `locks`, `notifications`, `tags`, `unset` | operations on settings |
+//! | `reads`, `download`, `summary`, `lists` | operations that read objects |
 //! | `writes`, `forms`, `uploads`, `rename` | operations that write them |
 //!
 //! An operation that is not listed below is answered with `NotImplemented`.
@@ -22,6 +22,8 @@ mod attributes;
 mod body;
 mod buckets;
 pub mod connection;
+mod download;
+mod encryption;
 mod forms;
 mod front;
 pub mod headers;
@@ -45,8 +47,8 @@ mod xml;
 
 pub use attributes::OWNER;
 pub use buckets::REGION;
+pub use download::stream;
 pub use front::Front;
-pub use reads::stream;
 
 use crate::error::Result;
 use crate::metrics::Metrics;
@@ -61,6 +63,13 @@ pub struct Api {
     pub context: kit::Context,
     pub namespace: Namespace,
     pub metrics: Metrics,
+}
+
+impl Api {
+    /// Whether rows may have what the release before 0.3.0 cannot read.
+    pub fn is_finalized(&self) -> bool {
+        self.context.cluster_version() >= kit::ClusterVersion::V0_3
+    }
 }
 
 /// The library's view of the [`Api`].
@@ -155,7 +164,9 @@ operations! {
     unset::get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput;
     unset::get_bucket_request_payment(GetBucketRequestPaymentInput)
         -> GetBucketRequestPaymentOutput;
-    unset::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
+    encryption::get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput;
+    encryption::put_bucket_encryption(PutBucketEncryptionInput) -> PutBucketEncryptionOutput;
+    encryption::delete_bucket_encryption(DeleteBucketEncryptionInput) -> DeleteBucketEncryptionOutput;
     unset::get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput;
     unset::get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput;
 }

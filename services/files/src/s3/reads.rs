@@ -1,22 +1,18 @@
 //! GetObject and HeadObject, and how any operation finds the object that it reads.
 
 use super::access::{Credentials, READ, who};
+use super::download::stream;
 use super::visit::Visit;
 use super::{Answer, Api, header, locks, time};
 use crate::error::{Code, Error, Result, ensure};
-use crate::namespace::objects::{Download, Source};
+use crate::namespace::objects::Source;
 use crate::namespace::{Bucket, Object, VersionId, Versioning};
 use crate::rules::facts::Details;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use bytes::Bytes;
-use futures_util::stream::{self, BoxStream, StreamExt};
-use kit::metrics::Counter;
-use kit::resources::memory;
-use s3s::dto::{self, StreamingBlob};
+use s3s::dto;
 use s3s::dto::{GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput};
 use s3s::{S3Request, S3Response};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 /// The headers that a signed request may override with `response-NAME` in its query.
 const OVERRIDES: [&str; 6] = [
@@ -120,28 +116,6 @@ pub fn check_conditions(object: &Object, headers: &HeaderMap, prefix: &str) -> R
     }
     let differs = text("none-match").map(|list| !object.matches(&list.replace("W/", "")));
     Ok(differs.or_else(|| is_newer("modified-since")).unwrap_or(true))
-}
-
-/// A download as a body. Its first bytes are read now, so that a failure still has a status.
-pub async fn stream(mut download: Download, sent: Counter) -> Result<StreamingBlob> {
-    let first = download.next().await?;
-    let piece_bytes = first.as_ref().map_or(0, Bytes::len);
-    if piece_bytes >= chunks::FRAGMENT_BYTES {
-        memory::hold(chunks::READ_AHEAD * piece_bytes).await?;
-    }
-    let rest = stream::try_unfold(download, |mut download| async move {
-        Ok(download.next().await?.map(|bytes| (bytes, download)))
-    });
-    let count = move |next: &Result<Bytes, chunks::Error>| match next {
-        Ok(bytes) => sent.add(bytes.len() as u64),
-        Err(error) => tracing::warn!(%error, "a download was cut short"),
-    };
-    let all: BoxStream<_> = stream::iter(first.map(Ok)).chain(rest).inspect(count).boxed();
-    // The library wants a stream that is `Sync`, which a mutex gives without ever being locked.
-    let mut all = Mutex::new(all);
-    Ok(StreamingBlob::wrap(stream::poll_fn(move |context| {
-        all.get_mut().unwrap_or_else(PoisonError::into_inner).poll_next_unpin(context)
-    })))
 }
 
 /// The bytes that a read asks for, and the headers of its answer.

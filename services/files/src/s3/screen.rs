@@ -6,7 +6,7 @@
 
 use super::attributes::OWNER;
 use super::front::Arrival;
-use super::{acls, attributes, header, locks};
+use super::{Api, acls, attributes, encryption, header, locks};
 use crate::checksum::Algorithm;
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::rows::Pairs;
@@ -38,7 +38,6 @@ const UNSUPPORTED_HEADERS: &[&str] = &[
     "x-amz-mfa",
     "x-amz-object-lock-",
     "x-amz-rename-source-if-",
-    "x-amz-server-side-encryption",
     "x-amz-website-redirect-location",
 ];
 
@@ -55,7 +54,7 @@ pub enum Payload {
 
 /// Checks a request, and turns the headers that a link carries in its query into real ones.
 /// Returns the query too.
-pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<(Payload, Pairs)> {
+pub fn check(api: &Api, head: &mut Parts, arrival: &Arrival) -> Result<(Payload, Pairs)> {
     let why = "A bucket's name has 3 to 63 lowercase letters, digits, dots and hyphens, begins and \
                ends with a letter or a digit, and is no IP address.";
     let is_valid = arrival.bucket.is_empty() || s3s::path::check_bucket_name(&arrival.bucket);
@@ -82,7 +81,7 @@ pub fn check(head: &mut Parts, arrival: &Arrival) -> Result<(Payload, Pairs)> {
     let are_distinct = resources.is_sorted_by(|one, next| one < next);
     ensure(are_distinct, Code::InvalidArgument, "A query parameter is repeated.")?;
     check_resources(&head.method, arrival.key.is_empty(), &resources)?;
-    check_headers(&head.headers, super::appends::is_put_object(head))?;
+    check_headers(api, &head.headers, super::appends::is_put_object(head))?;
     check_write(head, arrival.key.is_empty(), &resources)?;
     let payload = match (head.method.as_str(), arrival.key.is_empty(), &resources[..]) {
         ("PUT", false, [] | ["partNumber", "uploadId"]) => Payload::Object,
@@ -144,7 +143,9 @@ fn check_resources(method: &Method, is_bucket: bool, resources: &[&str]) -> Resu
         ("GET", true, ["abac" | "metadataConfiguration"]) => false,
         ("GET" | "HEAD", ..) | (_, _, []) => true,
         ("PUT" | "DELETE", true, ["cors" | "lifecycle" | "policy" | "tagging"]) => true,
-        ("PUT" | "DELETE", true, ["ownershipControls" | "publicAccessBlock"]) => true,
+        ("PUT" | "DELETE", true, ["encryption" | "ownershipControls" | "publicAccessBlock"]) => {
+            true
+        }
         ("PUT", true, ["acl" | "notification" | "object-lock" | "versioning"]) => true,
         (
             "PUT",
@@ -200,7 +201,7 @@ fn check_write(head: &Parts, is_bucket: bool, resources: &[&str]) -> Result<()> 
 }
 
 /// Refuses headers that ask for features that we lack.
-pub fn check_headers(headers: &HeaderMap, may_append: bool) -> Result<()> {
+pub fn check_headers(api: &Api, headers: &HeaderMap, may_append: bool) -> Result<()> {
     for (name, value) in headers {
         let (name, value) = (name.as_str(), value.to_str().unwrap_or_default());
         if UNSUPPORTED_HEADERS.iter().any(|start| name.starts_with(start))
@@ -210,12 +211,15 @@ pub fn check_headers(headers: &HeaderMap, may_append: bool) -> Result<()> {
             return Err(Error::not_implemented(&format!("the header {name}")));
         }
         match name.strip_prefix("x-amz-").unwrap_or_default() {
+            _ if name.starts_with(encryption::HEADER) => {
+                encryption::check_header(api, name, value)?
+            }
             "acl" => drop(acls::of_headers(headers)?),
             "expected-bucket-owner" | "source-expected-bucket-owner" => {
                 let why = "The bucket has another owner than expected. GetBucketAcl shows its ID.";
                 ensure(value == OWNER, Code::AccessDenied, why)?;
             }
-            "storage-class" => attributes::check_storage_class(Some(value))?,
+            "storage-class" => drop(attributes::storage_class_of(headers)?),
             "content-sha256" => {
                 let is_hash = value.len() == 64 && value.bytes().all(|it| it.is_ascii_hexdigit());
                 let is_valid =

@@ -52,7 +52,7 @@ pub async fn get_object_attributes(
         last_modified: Some(time::timestamp(object.modified_ms)),
         object_parts: has_parts.then(|| parts(&object, input)).transpose()?,
         object_size: wants("ObjectSize").then(|| object.size() as i64),
-        storage_class: wants("StorageClass").then(|| "STANDARD".to_owned().into()),
+        storage_class: wants("StorageClass").then(|| object.attributes.storage_class().into()),
         version_id: shown_version(visit.bucket()?, &object),
         ..Default::default()
     };

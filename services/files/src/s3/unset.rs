@@ -29,9 +29,6 @@ unset! {
     get_bucket_request_payment(GetBucketRequestPaymentInput)
         -> GetBucketRequestPaymentOutput, "s3:GetBucketRequestPayment",
         Ok(GetBucketRequestPaymentOutput { payer: Some(Payer::from_static(Payer::BUCKET_OWNER)) });
-    get_bucket_encryption(GetBucketEncryptionInput)
-        -> GetBucketEncryptionOutput, "s3:GetEncryptionConfiguration",
-        Err(missing("ServerSideEncryptionConfigurationNotFoundError"));
     get_bucket_replication(GetBucketReplicationInput)
         -> GetBucketReplicationOutput, "s3:GetReplicationConfiguration",
         Err(missing("ReplicationConfigurationNotFoundError"));

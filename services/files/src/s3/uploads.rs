@@ -197,7 +197,7 @@ pub async fn list_parts(api: &Api, request: S3Request<ListPartsInput>) -> Answer
         checksum_type: upload.checksum_type().map(Into::into),
         initiator: Some(attributes::initiator()),
         owner: Some(attributes::owner()),
-        storage_class: Some("STANDARD".to_owned().into()),
+        storage_class: Some(upload.attributes.storage_class().into()),
         bucket: Some(input.bucket),
         key: Some(input.key),
         upload_id: Some(input.upload_id),

@@ -13,6 +13,7 @@ use crate::namespace::events::{Creation, Origin};
 use crate::namespace::objects::Source;
 use crate::namespace::{Bucket, Namespace, Object, Versioning};
 use crate::rules::facts::{Details, Facts, Sent};
+use crate::rules::grantees;
 use crate::rules::policy::{Effect, Policy};
 use kit::{AuditEntry, Caller, Connection};
 use std::net::SocketAddr;
@@ -88,9 +89,21 @@ impl Api {
     ) -> Result<Visit<'_>> {
         let bucket = self.namespace.bucket(name).await?;
         let policy = bucket.as_ref().and_then(|bucket| bucket.policy.as_ref());
+        let mut policy = policy.map(|json| Policy::parse(json, Some(name))).transpose()?;
+        let user = caller.as_ref().map(|caller| String::from_utf8_lossy(&caller.user).into_owned());
+        if let (Some(bucket), Some(policy), Some(user)) = (&bucket, &mut policy, &user) {
+            if grantees::is_deleted(&self.context, bucket, user) {
+                policy.remove_grantee(user);
+            } else if !bucket.options.grantees.contains_key(user)
+                && policy.grantees().any(|name| name == user)
+            {
+                // A read must succeed although the disks are full. A later request tries again.
+                drop(Box::pin(grantees::bind_new(&self.context, &self.namespace, bucket)).await);
+            }
+        }
         Ok(Visit {
             api: self,
-            user: caller.as_ref().map(|caller| String::from_utf8_lossy(&caller.user).into_owned()),
+            user,
             caller,
             sent: Arc::default(),
             session: None,
@@ -99,7 +112,7 @@ impl Api {
             request_id: 0,
             now_ms: self.namespace.now_ms().await?,
             name: name.to_owned(),
-            policy: policy.map(|json| Policy::parse(json, Some(name))).transpose()?,
+            policy,
             bucket,
         })
     }

@@ -45,6 +45,7 @@ pub async fn put_object(
     let attributes = admit_upload(&visit, &input.key, attributes_of!(input, who)?, None).await?;
     let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
     let (bucket, mut condition) = (visit.bucket()?, attributes::condition(&request.headers)?);
+    condition.drops_version = drops_version(&visit, &who, &input.key, &condition);
     let target = Source { bucket, key: &input.key, version: None };
     let span = (input.write_offset_bytes, promise.length);
     let append = Append::begin(api, target, span, &mut condition).await?;
@@ -73,6 +74,17 @@ pub async fn put_object(
     answer(output)
 }
 
+/// Whether a write may delete the version that it replaces, if it asks for that. No signature covers
+/// the header, so it counts only with the cluster's login, which mounts use.
+fn drops_version(visit: &Visit, who: &Credentials, key: &str, condition: &Condition) -> bool {
+    header(&visit.sent.headers, attributes::SUPERSEDE) == Some("true")
+        && who.arrival.caller.is_some()
+        && condition.matches.is_some()
+        // The consumer of an event may still want to read that version.
+        && visit.bucket().is_ok_and(|it| it.options.subscriptions.is_empty())
+        && visit.allows((DELETE, "s3:DeleteObjectVersion"), key, Details::default())
+}
+
 /// Checks that the client may create an object, and adds the ACL and the lock that it asks for.
 pub async fn admit_upload(
     visit: &Visit<'_>,
@@ -81,6 +93,7 @@ pub async fn admit_upload(
     stage: Option<Stage>,
 ) -> Result<Attributes> {
     attributes.acl = acls::of_headers(&visit.sent.headers)?;
+    attributes.set_storage_class(attributes::storage_class_of(&visit.sent.headers)?);
     attributes.lock = locks::of_headers(visit.api, &visit.sent.headers).await?;
     let details = Details { requested: Some(&attributes), stage, ..Details::default() };
     visit.check_with(PUT, key, details)?;
@@ -185,6 +198,9 @@ pub async fn copy_object(
         attributes.lock = given.lock;
         if !adds_metadata || condition.sets_acl {
             attributes.acl = given.acl;
+        }
+        if !adds_metadata || input.storage_class.is_some() {
+            attributes.set_storage_class(attributes::storage_class_of(&headers)?);
         }
         judge(&input.key, &attributes)?;
         if !attributes.tags.is_empty() && !replaces_tags {

@@ -7,6 +7,7 @@ use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::listing::Query;
 use crate::namespace::lock::{Bypass, DAY_MS};
 use crate::namespace::objects::{Deletion, Download, Source};
+use crate::namespace::quota::OnDeletion;
 use crate::namespace::{Bucket, FILES, Namespace, Object, Part, Upload};
 use crate::rules::lifecycle;
 use chunks::{BlobId, Extent};
@@ -97,7 +98,7 @@ impl Audit<'_> {
                 deletions.push(Deletion { target, etag: None, bypass: Bypass::Nothing });
             }
             self.namespace.delete(bucket, &deletions).await?;
-            self.namespace.delete_bucket(&bucket.name).await?;
+            self.namespace.delete_bucket(&bucket.name, OnDeletion::Forget).await?;
         }
         let rows = self.namespace.db.range(&FILES, &Range::prefix("")).await?;
         let keys = Vec::from_iter(rows.into_iter().map(|it| it.0).filter(|key| key[0] != b'd'));

@@ -10,6 +10,7 @@ use crate::namespace::listing::Query;
 use crate::namespace::lock::Bypass;
 use crate::namespace::multipart::{Completion, UploadName};
 use crate::namespace::objects::{Condition, Deletion, Source};
+use crate::namespace::quota::OnDeletion;
 use crate::namespace::rows::Attributes;
 use crate::namespace::{self, Bucket, Namespace, Object, Part, Upload, VersionId};
 use chunks::Written;
@@ -271,7 +272,7 @@ impl Client {
         let any = Condition::default();
         let put = namespace.put(bucket, "k", &object, blob.as_ref(), &any, &allow);
         let delete = async {
-            namespace.delete_bucket(&name).await?;
+            namespace.delete_bucket(&name, OnDeletion::Forget).await?;
             if self.draw(2) == 0 {
                 namespace.create_bucket(new()).await?;
             }

@@ -40,6 +40,8 @@ const WRITE_OFFSET: header::HeaderName =
     header::HeaderName::from_static("x-amz-write-offset-bytes");
 const KEEP_ATTRIBUTES: header::HeaderName =
     header::HeaderName::from_static("x-underpin-keep-attributes");
+const SUPERSEDE: header::HeaderName =
+    header::HeaderName::from_static("x-underpin-supersede-version");
 
 /// A connection to the cluster's files. Clones share their connections, also between threads.
 #[derive(Clone)]
@@ -252,12 +254,14 @@ impl Client {
     pub(crate) fn append(
         &self,
         url: &Url,
-        (etag, size): (&str, u64),
+        (expected, size): (&Expected, u64),
         metadata: &Metadata,
         body: Vec<u8>,
     ) -> Result<Option<String>> {
         let mut request = Request::new(Method::PUT, url).metadata(metadata)?.body(body);
-        request.headers.extend([(header::IF_MATCH, etag.into()), (WRITE_OFFSET, size.to_string())]);
+        request
+            .headers
+            .extend(expected.headers().into_iter().chain([(WRITE_OFFSET, size.to_string())]));
         match self.send(&request) {
             Err(error)
                 if matches!(&*error.code, "NotImplemented" | "TooManyParts") && !error.repeated =>

@@ -1,6 +1,6 @@
 //! Writing an object of unknown size.
 
-use super::{Client, KEEP_ATTRIBUTES, Metadata, Request, Result, Url, header_text, xml};
+use super::{Client, KEEP_ATTRIBUTES, Metadata, Request, Result, SUPERSEDE, Url, header_text, xml};
 use axum::http::{HeaderName, Method, header};
 use kit::cli::escape;
 use std::io::{self, Write};
@@ -28,6 +28,25 @@ pub enum Expected {
     Nothing,
     /// An object with this entity tag. Its type, metadata and tags are kept.
     Object(String),
+    /// The same for an unfinished state of what is written, of which no version needs to be kept.
+    Draft(String),
+}
+
+impl Expected {
+    /// The entity tag, if an object is expected.
+    pub fn etag(&self) -> Option<&str> {
+        match self {
+            Expected::Nothing => None,
+            Expected::Object(etag) | Expected::Draft(etag) => Some(etag),
+        }
+    }
+
+    pub(super) fn headers(&self) -> Vec<(HeaderName, String)> {
+        let Some(etag) = self.etag() else { return vec![(header::IF_NONE_MATCH, "*".into())] };
+        let mut headers = vec![(header::IF_MATCH, etag.into()), (KEEP_ATTRIBUTES, "true".into())];
+        headers.extend(matches!(self, Expected::Draft(_)).then(|| (SUPERSEDE, "true".into())));
+        headers
+    }
 }
 
 impl Writer {
@@ -54,12 +73,7 @@ impl Writer {
 
     /// Makes the object appear if its key holds what is expected, and returns its entity tag.
     pub fn finish_if(mut self, expected: &Expected) -> Result<String> {
-        self.publish(match expected {
-            Expected::Nothing => vec![(header::IF_NONE_MATCH, "*".into())],
-            Expected::Object(etag) => {
-                vec![(header::IF_MATCH, etag.clone()), (KEEP_ATTRIBUTES, "true".into())]
-            }
-        })
+        self.publish(expected.headers())
     }
 
     fn publish(&mut self, headers: Vec<(HeaderName, String)>) -> Result<String> {

@@ -5,11 +5,16 @@
 //! client's object, and any other change is a conflict.
 //!
 //! While a file only grows at its end, the object is neither downloaded nor uploaded again.
+//!
+//! Each `close` uploads, also that of a program which has only inherited the descriptor. In a
+//! versioned bucket, `{ a; b; c; } > file` would so leave a version for each command. An upload that
+//! only adds to the last one of the same open file therefore replaces that version.
 
 use super::kept::Origin;
 use super::posix::Kind;
 use crate::client::{self, Expected, Metadata};
 use crate::{Client, Object, Reader, Url, Writer};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
@@ -41,6 +46,8 @@ pub struct Staged {
     pub metadata: Metadata,
     /// Whether an upload that failed may have stored these changes all the same.
     is_in_doubt: bool,
+    /// The handles that were open for writing when this copy uploaded the base.
+    uploaders: BTreeSet<u64>,
 }
 
 /// How the file differs from its base.
@@ -81,6 +88,7 @@ impl Staged {
             change: Change::None,
             metadata: Metadata::new(),
             is_in_doubt: false,
+            uploaders: BTreeSet::new(),
         })
     }
 
@@ -145,15 +153,22 @@ impl Staged {
     }
 
     /// Stores the changes, unless that would undo those of another client. `is_read` says whether
-    /// the mount or the kernel may have bytes of the base that this file lacks.
-    pub fn upload(&mut self, client: &Client, url: &Url, is_read: bool) -> io::Result<Uploaded> {
+    /// the mount or the kernel may have bytes of the base that this file lacks, and `writers` are the
+    /// handles that are open for writing.
+    pub fn upload(
+        &mut self,
+        client: &Client,
+        url: &Url,
+        is_read: bool,
+        writers: &BTreeSet<u64>,
+    ) -> io::Result<Uploaded> {
         // A link whose target equals the bytes of the base has the same entity tag.
         if matches!(self.change, Change::Appended(1..=LINK_BYTES_MAX))
             && head_of_file(client, url)?.is_none()
         {
             return Ok(Uploaded::Conflict);
         }
-        let uploaded = match (self.replace_base(client, url), self.change) {
+        let uploaded = match (self.replace_base(client, url, writers), self.change) {
             (Ok(etag), _) => Uploaded::Stored(etag),
             (Err(error), _) if !is_conflict(&error) => return Err(error),
             // The other writer may be an earlier try, whose answer was lost.
@@ -167,6 +182,7 @@ impl Staged {
         };
         if let Uploaded::Stored(etag) = &uploaded {
             (self.base, self.intact) = (Expected::Object(etag.clone()), Some(self.size()?));
+            self.uploaders.clone_from(writers);
         }
         if !matches!(uploaded, Uploaded::Conflict) {
             (self.change, self.is_in_doubt) = (Change::None, false);
@@ -181,10 +197,19 @@ impl Staged {
         Ok(saved.keep()?.1)
     }
 
-    fn replace_base(&mut self, client: &Client, url: &Url) -> io::Result<String> {
-        let base = self.base.clone();
-        if let (Expected::Object(etag), Some(size)) = (&base, self.intact)
-            && let Some(etag) = self.append(client, url, (etag, size), size)?
+    fn replace_base(
+        &mut self,
+        client: &Client,
+        url: &Url,
+        writers: &BTreeSet<u64>,
+    ) -> io::Result<String> {
+        let is_draft = self.intact.is_some() && !self.uploaders.is_disjoint(writers);
+        let base = match self.base.clone() {
+            Expected::Object(etag) if is_draft => Expected::Draft(etag),
+            base => base,
+        };
+        if let Some(size) = self.intact.filter(|_| base != Expected::Nothing)
+            && let Some(etag) = self.append(client, url, (&base, size), size)?
         {
             return Ok(etag);
         }
@@ -196,14 +221,15 @@ impl Staged {
         &mut self,
         client: &Client,
         url: &Url,
-        (etag, size): (&str, u64),
+        (expected, size): (&Expected, u64),
         offset: u64,
     ) -> io::Result<Option<String>> {
         let length = self.size()? - offset;
         if size <= SMALL_BYTES_MAX || !(1..=APPENDED_BYTES_MAX.min(size)).contains(&length) {
             return Ok(None);
         }
-        let appended = client.append(url, (etag, size), &self.metadata, self.read(offset, length)?);
+        let appended =
+            client.append(url, (expected, size), &self.metadata, self.read(offset, length)?);
         self.note_doubt(appended)
     }
 
@@ -216,9 +242,9 @@ impl Staged {
         offset: u64,
     ) -> io::Result<String> {
         let mut writer = Writer::with_metadata(client, url.clone(), self.metadata.clone());
-        if let Expected::Object(etag) = expected {
+        if let Some(etag) = expected.etag() {
             io::copy(
-                &mut Reader::new(client, url.clone(), 0..size, Some(etag.clone())),
+                &mut Reader::new(client, url.clone(), 0..size, Some(etag.to_owned())),
                 &mut writer,
             )?;
         }
@@ -239,7 +265,7 @@ impl Staged {
         for _ in 0..APPENDS_MAX {
             let Some(current) = head_of_file(client, url)? else { break };
             let (size, expected) = (current.size, Expected::Object(current.etag.clone()));
-            let appended = self.append(client, url, (&current.etag, size), offset).transpose();
+            let appended = self.append(client, url, (&expected, size), offset).transpose();
             match appended.unwrap_or_else(|| self.compose(client, url, (&expected, size), offset)) {
                 Ok(_) => return Ok(Uploaded::Merged),
                 Err(error) if !is_conflict(&error) => return Err(error),

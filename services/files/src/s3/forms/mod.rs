@@ -65,7 +65,7 @@ pub async fn serve(
     let key = fields.get("key").map(|key| key.replace(FILENAME, &filename)).unwrap_or_default();
     ensure(!key.is_empty(), Code::InvalidArgument, "The form needs a key before its file.")?;
     arrival.sent =
-        Arc::new(Sent { headers: as_headers(&fields, &head.headers)?, query: Vec::new() });
+        Arc::new(Sent { headers: as_headers(api, &fields, &head.headers)?, query: Vec::new() });
     access::note_token(header(&arrival.sent.headers, sessions::TOKEN_HEADER));
     let scheme = if arrival.connection.tls { "https" } else { "http" };
     let host = header(&head.headers, "host").unwrap_or_default();
@@ -97,7 +97,7 @@ const TOO_LARGE: &str = "The file is larger than the form's policy allows.";
 
 /// The fields that stand for headers. The request's own headers are not covered by the policy, so
 /// only those that describe the browser are kept.
-fn as_headers(fields: &Fields, own: &HeaderMap) -> Result<HeaderMap> {
+fn as_headers(api: &Api, fields: &Fields, own: &HeaderMap) -> Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     for name in [REFERER, USER_AGENT] {
         headers.extend(own.get(&name).cloned().map(|value| (name, value)));
@@ -113,7 +113,7 @@ fn as_headers(fields: &Fields, own: &HeaderMap) -> Result<HeaderMap> {
             headers.insert(name, value);
         }
     }
-    screen::check_headers(&headers, false).map(|()| headers)
+    screen::check_headers(api, &headers, false).map(|()| headers)
 }
 
 /// A request with the fields of the signature and an empty file.

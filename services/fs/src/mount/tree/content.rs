@@ -127,7 +127,7 @@ impl Tree<'_> {
             || inode.opens > writers.len() as u64
             || writers.iter().any(|handle| self.buffers.contains_key(handle));
         let url = self.url(&key);
-        let uploaded = self.remote(|client| staged.upload(client, &url, is_read));
+        let uploaded = self.remote(|client| staged.upload(client, &url, is_read, &writers));
         let inode = self.inode(number)?;
         let staged = inode.staged.insert(staged);
         match uploaded.map_err(transfer_errno)? {
