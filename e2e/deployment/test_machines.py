@@ -100,5 +100,6 @@ def test_the_guide_leads_to_a_cluster_that_loses_no_write(workstation):
     for node in [*NODES, 4]:
         run(f"ssh root@db{node} systemctl disable --now underpin@{node}; reinstall db{node}")
     workstation.set_up_cluster("second")
+    run('old="$WORK/first"')
     follow("Restoring the whole cluster")
     run(workstation.clients("check"))

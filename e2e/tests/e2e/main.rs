@@ -68,6 +68,7 @@ mod roles;
 mod rpc;
 mod schemas;
 mod sdk;
+mod security;
 mod segments;
 mod serial;
 mod service_levels;

@@ -1,0 +1,60 @@
+//! Proxies, sessions, secrets, and one user beside another. The checks are in `e2e/security`.
+
+use std::process::Command;
+use underpin_e2e::files::succeed;
+use underpin_e2e::place;
+
+/// Each node takes six, and each balancer two.
+const PORTS: u16 = 30;
+
+fn pytest(tests: &[&str]) {
+    let mut python = Command::new(place::python());
+    python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/security")).env_remove("AWS_PROFILE");
+    python.args(["-B", "-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
+    python.env("UNDERPIN_BIN", place::underpin()).env("AWS_EC2_METADATA_DISABLED", "true");
+    python.env("FIRST_PORT", place::ports(PORTS).to_string()).env("PORTS", PORTS.to_string());
+    succeed(python.args(tests));
+}
+
+#[test]
+fn a_node_behind_a_balancer_knows_its_clients() {
+    pytest(&["test_proxies.py", "-k", "forwarded or protocol"]);
+}
+
+#[test]
+fn only_a_proxy_that_is_meant_to_names_a_user() {
+    pytest(&["test_proxies.py", "-k", "not forwarded and not protocol"]);
+}
+
+#[test]
+fn sessions_expire_and_metrics_need_a_login() {
+    pytest(&["test_logins.py"]);
+}
+
+#[test]
+fn a_successor_neither_gets_a_grant_nor_sheds_a_quota() {
+    pytest(&["test_grants.py"]);
+}
+
+#[test]
+fn no_secret_lies_in_the_data_or_in_a_backup() {
+    pytest(&["test_secrets.py", "-k", "lies_in_the_data"]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_archive_is_restored_into_a_cluster_with_another_key() {
+    pytest(&["test_secrets.py", "-k", "an_archive"]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_running_cluster_gets_a_key_and_rotates_it() {
+    pytest(&["test_secrets.py", "-k", "keys_rotate"]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_slow_downloads_and_abandoned_procedures_refuse_nobody() {
+    pytest(&["test_shares.py"]);
+}
