@@ -176,6 +176,7 @@ impl Cluster {
             peer_tls: None, // All in one process.
             password: self.listen.password.clone(),
             login_required: self.listen.is_exposed(),
+            security: local::Security::default(),
             audit: None,
             audit_service_writes: false,
             traces: None,
