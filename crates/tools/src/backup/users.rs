@@ -4,9 +4,10 @@
 //! bound. It is a single word, which earlier versions skip.
 
 use super::file::Part;
-use base::{Bytes, base64};
-use client::{Client, Command, Error, ErrorReason};
+use base::{Bytes, ClusterVersion, base64};
+use client::{Client, Command, Error};
 use kit::cli::report::{Failed, say};
+use serde_json::Value;
 use state::users::{DEFAULT, Incarnations, Users, decode, words};
 
 const INCARNATIONS: &str = "incarnations=";
@@ -43,6 +44,14 @@ fn incarnations(line: &Bytes) -> Option<Incarnations> {
     Some(Incarnations::decode(&row))
 }
 
+/// Whether no node can go back to 0.2, which cannot apply the rule that gives a user its number.
+fn knows_incarnations(client: &mut Client) -> bool {
+    let answer = client.call(&Command::read(["UNDERPIN.STATUS", "JSON"])).ok();
+    let status = answer.and_then(|it| serde_json::from_slice::<Value>(it.bytes()?).ok());
+    let version = status.as_ref().and_then(|status| status["cluster_version"].as_str());
+    version.is_some_and(|version| version != ClusterVersion::V0_2.to_string())
+}
+
 /// Fails unless the user who restores may manage users.
 pub fn check_allowed(client: &mut Client) -> Result<(), Failed> {
     all(client).map(drop).map_err(|error| {
@@ -61,7 +70,7 @@ pub fn load(
     replaces: bool,
 ) -> Result<(), Failed> {
     let existing = all(client).map_err(Failed::call)?;
-    let incarnations = lines.iter().find_map(incarnations);
+    let incarnations = lines.iter().find_map(incarnations).filter(|_| knows_incarnations(client));
     let mut users: Vec<Vec<&[u8]>> = lines.iter().map(|line| words(line)).collect();
     users.retain(|words| words.len() > 1);
     users.sort_by_key(|words| words[1] == own.map_or(DEFAULT, str::as_bytes));
@@ -76,16 +85,10 @@ pub fn load(
             continue;
         }
         let head = [&b"ACL"[..], b"SETUSER", name, b"reset"];
-        let mut set = |number: Option<String>| {
-            let words = head.iter().chain(rules).map(|word| Bytes::copy_from_slice(word));
-            client.call(&Command::repeatable(words.chain(number.map(Bytes::from))))
-        };
-        match set(incarnations.as_ref().filter(|_| name != DEFAULT).map(|it| it.rule(name))) {
-            // The release before 0.3.0 has no such rule, and binds no grants.
-            Err(error) if error.reason() == Some(ErrorReason::AclRuleSyntax) => set(None),
-            result => result,
-        }
-        .map_err(Failed::call)?;
+        let number = incarnations.as_ref().filter(|_| name != DEFAULT).map(|it| it.rule(name));
+        let words = head.iter().chain(rules).map(|word| Bytes::copy_from_slice(word));
+        let command = Command::repeatable(words.chain(number.map(Bytes::from)));
+        client.call(&command).map_err(Failed::call)?;
     }
     Ok(())
 }
