@@ -326,6 +326,8 @@ pub struct Status {
     pub damaged_segments: u64,
     /// How long the oldest expired key has waited for its deletion, in the shards that it leads.
     pub expiry_lag_ms: u64,
+    /// Expired keys that it has deleted as a leader since it started.
+    pub expired_keys: u64,
     /// Tombstones that its range reads have passed since it started.
     pub tombstones_passed: u64,
     /// Requests waiting.

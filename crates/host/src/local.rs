@@ -2,7 +2,7 @@
 
 use crate::descriptors::Connections;
 use crate::memory;
-use crate::services::{self, Access, LoginQueues, Running, Sockets, Threads};
+use crate::services::{self, Access, LoginQueues, RedisSurroundings, Running, Sockets, Threads};
 use crate::sizing::{Sharing, Sizes};
 use crate::tls;
 use crate::users::{self, sync, sync::UserSync};
@@ -88,6 +88,8 @@ pub struct Tuning {
     pub timeout: Duration,
     /// How long a planned stop waits for the clients' requests and transactions.
     pub drain: Duration,
+    /// How Redis clients in Sentinel or Cluster mode find a node.
+    pub discovery: resp::Discovery,
     /// One request in so many is traced; 0: none that does not ask for it.
     pub traced_one_in: u64,
     /// The memory budget of the services' requests.
@@ -110,8 +112,16 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let plain = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let plain: BTreeMap<&str, SocketAddr> = plain.collect();
     let https = setup.tls.as_ref().and_then(|tls| tls.listeners.get("http")).copied();
-    let Tuning { node, limits, disk, timeout, drain, traced_one_in, request_memory_bytes } =
-        setup.tuning;
+    let Tuning {
+        node,
+        limits,
+        disk,
+        timeout,
+        drain,
+        discovery,
+        traced_one_in,
+        request_memory_bytes,
+    } = setup.tuning;
     let value_bytes_max = node.limits.value_bytes_max;
     let connections_max = setup.connections.grant(limits.connections_max);
     let pool = setup.connections.pool;
@@ -166,6 +176,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let audit = audit.transpose()?;
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));
     let mut other_ports: Vec<_> = ports.chain(https.map(|at| ("tls_http", at.port()))).collect();
+    let tls_address = setup.tls.as_ref().and_then(|tls| tls.listeners.get("resp")).copied();
+    let surroundings = Arc::new(RedisSurroundings::default());
+    let of_gateway = Arc::clone(&surroundings);
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn runtime::Gateway>> {
         // This runs on the node's thread.
         memory::reuse_on_this_thread();
@@ -184,7 +197,11 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             timeout,
             keepalive,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            node: facts.node,
             port: port(0),
+            tls_address,
+            discovery,
+            surroundings: Some(of_gateway),
             other_ports,
             has_io_threads,
             traced_one_in,
@@ -215,6 +232,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         sockets,
         tls: setup.tls,
         advertised: setup.advertised,
+        surroundings,
         directory,
         dev: setup.dev,
         settings: setup.services,

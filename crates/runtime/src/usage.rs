@@ -6,6 +6,7 @@
 use crate::Cluster;
 use api::leaderless::Ask;
 use api::{Call, Consistency, Reply};
+use state::keyspace::cursor::Cursor;
 use state::keyspace::sharded::is_system;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, BUCKETS, Bucket, Outcome};
@@ -13,14 +14,16 @@ use state::leaderless::is_leaderless;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// A count of keys is reused for at least this long.
-const REUSE_MIN: Duration = Duration::from_secs(10);
+const REUSE_MIN: Duration = Duration::from_secs(1);
 /// How long a scrape waits for a new count before it takes the previous one.
 const SCRAPE_WAIT: Duration = Duration::from_millis(500);
 /// How long counting one bucket may take.
 const COUNT_MAX: Duration = Duration::from_secs(60);
+/// How many keys of a database are looked at for their TTLs.
+const TTL_SAMPLES: u64 = 1_000;
 
 /// What a node needs to measure its usage.
 #[derive(Debug, Default)]
@@ -31,11 +34,24 @@ pub struct Usage {
 
 #[derive(Debug, Default)]
 struct KeyCounts {
-    by_bucket: Vec<(Bucket, u64)>,
-    is_counting: bool,
+    by_bucket: Vec<Keys>,
+    counting_since: Option<Instant>,
     reuse_until: Option<Instant>,
     /// How many counts in a row have run out of time.
     timeouts: u32,
+}
+
+/// The keys of a database or bucket.
+#[derive(Clone, Copy, Debug)]
+pub struct Keys {
+    /// The database or bucket.
+    pub bucket: Bucket,
+    /// How many it has.
+    pub count: u64,
+    /// In a database: how many of them have a TTL, estimated from a sample.
+    pub expiring: u64,
+    /// What is left of those TTLs on average.
+    pub ttl_ms_mean: u64,
 }
 
 /// Disk space in bytes.
@@ -81,18 +97,27 @@ fn bytes_below(directory: &Path) -> u64 {
 
 /// A recent count of the keys in each database and bucket of a cluster with so many nodes.
 pub async fn key_counts(cluster: &Cluster, nodes: u32) -> Vec<(Bucket, u64)> {
-    let usage = &cluster.metrics().usage;
-    let starts = {
-        let mut keys = usage.keys();
-        let is_stale = keys.reuse_until.is_none_or(|until| until <= Instant::now());
-        is_stale && !std::mem::replace(&mut keys.is_counting, true)
-    };
-    if starts {
-        drop(
-            tokio::time::timeout(SCRAPE_WAIT, tokio::spawn(recount(cluster.clone(), nodes))).await,
-        );
+    if let Some(counting) = recount_if_stale(cluster, nodes) {
+        drop(tokio::time::timeout(SCRAPE_WAIT, counting).await);
     }
-    usage.keys().by_bucket.clone()
+    cluster.metrics().usage.keys().by_bucket.iter().map(|it| (it.bucket, it.count)).collect()
+}
+
+/// The same without waiting. It is `None` during the first `patience` of a new count.
+pub fn known_keys(cluster: &Cluster, nodes: u32, patience: Duration) -> Option<Vec<Keys>> {
+    recount_if_stale(cluster, nodes);
+    let keys = cluster.metrics().usage.keys();
+    keys.counting_since.is_none_or(|it| it.elapsed() >= patience).then(|| keys.by_bucket.clone())
+}
+
+fn recount_if_stale(cluster: &Cluster, nodes: u32) -> Option<tokio::task::JoinHandle<()>> {
+    let (mut keys, now) = (cluster.metrics().usage.keys(), Instant::now());
+    if keys.counting_since.is_some() || keys.reuse_until.is_some_and(|until| now < until) {
+        return None;
+    }
+    keys.counting_since = Some(now);
+    drop(keys);
+    Some(tokio::spawn(recount(cluster.clone(), nodes)))
 }
 
 async fn recount(cluster: Cluster, nodes: u32) {
@@ -105,15 +130,17 @@ async fn recount(cluster: Cluster, nodes: u32) {
             timed_out |= asked.elapsed() >= COUNT_MAX;
             continue;
         };
+        let (expiring, ttl_ms_mean) =
+            sample_ttls(&cluster, bucket, count).await.unwrap_or_default();
         took += asked.elapsed();
-        by_bucket.push((bucket, count));
+        by_bucket.push(Keys { bucket, count, expiring, ttl_ms_mean });
     }
     let mut keys = cluster.metrics().usage.keys();
     // A timeout means either an outage, after which counts should resume soon, or a huge bucket.
     let timeouts = if timed_out { keys.timeouts + 1 } else { 0 };
     let backoff = COUNT_MAX * (2_u32.saturating_pow(timeouts) - 1).min(100 * nodes);
     let reuse_until = Some(started + REUSE_MIN.max(took * 100 * nodes) + backoff);
-    *keys = KeyCounts { by_bucket, is_counting: false, reuse_until, timeouts };
+    *keys = KeyCounts { by_bucket, counting_since: None, reuse_until, timeouts };
 }
 
 /// The databases and the buckets that users have created.
@@ -143,4 +170,22 @@ async fn count(cluster: &Cluster, bucket: Bucket) -> Option<u64> {
         Ok(Reply::Walk(WalkReply::Count(count))) => Some(count),
         _ => None,
     }
+}
+
+/// Estimates how many of a database's keys have a TTL, and their mean TTL. Keys lie in the order of
+/// their hashes, so the first ones are a fair sample.
+async fn sample_ttls(cluster: &Cluster, bucket: Bucket, keys: u64) -> Option<(u64, u64)> {
+    if !bucket.is_database() || keys == 0 {
+        return None;
+    }
+    let (cursor, count) = (Cursor(0), TTL_SAMPLES);
+    let walk = Walk::Page { cursor, matching: None, count, values: true, kind: None };
+    let page =
+        cluster.call(Call::Walk(WalkRequest { bucket, walk }), Consistency::Eventual, COUNT_MAX);
+    let Ok(Reply::Walk(WalkReply::Page { found, .. })) = page.await else { return None };
+    let now_ms = UNIX_EPOCH.elapsed().ok()?.as_millis();
+    let ends = found.iter().filter_map(|it| it.expires_at_ms);
+    let ttls = Vec::from_iter(ends.map(|end| u128::from(end).saturating_sub(now_ms)));
+    let mean = ttls.iter().sum::<u128>().checked_div(ttls.len() as u128)?;
+    Some((keys * ttls.len() as u64 / found.len() as u64, mean as u64))
 }

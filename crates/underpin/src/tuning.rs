@@ -15,7 +15,7 @@ pub fn of(config: &Config) -> Tuning {
 pub fn among(config: &Config, nodes: u64) -> Tuning {
     let size = |name| usize::try_from(config.number(name)).unwrap_or(usize::MAX);
     let ns = |name| config.number(name) * MILLISECOND;
-    let mut tuning = Tuning::default();
+    let mut tuning = Tuning { discovery: config.discovery.clone(), ..Tuning::default() };
     let Tuning { node, limits, disk, timeout, drain, traced_one_in, .. } = &mut tuning;
     *traced_one_in = config.number("traces.one_in");
     node.limits.value_bytes_max = size("limits.value_bytes_max");

@@ -3,6 +3,7 @@
 //!
 //! `cargo xtask jobs` brings the programs and runs the full count (UNDERPIN_JOBS).
 
+use crate::discovery::{FAULTS, Stage};
 use std::thread;
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers};
@@ -114,5 +115,18 @@ fn nothing_is_popped_for_a_worker_that_has_left() {
         until(&["INFO", "clients"], "blocked_clients:0");
         until(&["RPUSH", queue, "job"], "");
         until(&["LPOP", queue], "job");
+    }
+}
+
+#[test]
+#[ignore = "takes minutes: cargo xtask jobs"]
+fn bullmq_sidekiq_and_celery_outlive_their_node_in_sentinel_mode() {
+    let workers = [
+        "node with_node.js bullmq",
+        "sidekiq --require ./with_sidekiq.rb --concurrency 2",
+        "python -m celery --app with_celery worker --pool solo --without-mingle",
+    ];
+    for has_tls in [false, true] {
+        Stage::start(has_tls).outlive(&FAULTS, &workers, &["python with_celery.py"]);
     }
 }

@@ -20,6 +20,7 @@ mod credentials;
 mod damage;
 mod deployment;
 mod dev;
+mod discovery;
 mod failover;
 mod files;
 mod full;

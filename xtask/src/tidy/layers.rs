@@ -37,7 +37,16 @@ const FOLDERS: [Layered; 4] = [
     Layered {
         root: "crates/gateway/src/resp/",
         prefix: "crate::resp::",
-        layers: &["options", "table", "reply", "conn", "server", "commands", "dispatch"],
+        layers: &[
+            "surroundings",
+            "options",
+            "table",
+            "reply",
+            "conn",
+            "server",
+            "commands",
+            "dispatch",
+        ],
     },
     Layered {
         root: "crates/node/src/replica/",

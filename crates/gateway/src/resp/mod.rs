@@ -32,6 +32,7 @@ mod dispatch;
 mod options;
 mod reply;
 mod server;
+mod surroundings;
 mod table;
 
 use api::parsed::{ParseAhead, ParsedRead};
@@ -45,10 +46,11 @@ use dispatch::send::write_answered;
 use dispatch::{input, request};
 use reply::errors;
 use server::shared::Server;
-use server::{login, revocation};
+use server::{discovery, login, revocation};
 use wire::visitor::{Introduce, Visitor};
 
-pub use options::{CommandObserver, Options};
+pub use options::{ClusterMode, CommandObserver, Discovery, Options};
+pub use surroundings::{KeyCount, Member, ProcessUsage, Surroundings};
 
 /// All RESP connections of a node.
 #[derive(Debug)]
@@ -92,6 +94,9 @@ impl Gateway for Resp {
     }
 
     fn tend(&mut self, now: Time) {
+        discovery::announce_switches(&mut self.server, now);
+        let usage = self.server.usage();
+        self.server.stats.measure_rates(now.mono, usage);
         let timeout = self.server.options.timeout.as_nanos() as u64;
         if timeout == 0 {
             return;

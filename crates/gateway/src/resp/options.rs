@@ -1,8 +1,10 @@
 //! The settings of the Redis protocol on a node.
 
+use super::surroundings::Surroundings;
 use crate::guard::Policy;
-use base::Bytes;
+use base::{Bytes, NodeId};
 use state::keyspace::spec::Group;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::resp::Limits;
@@ -44,8 +46,16 @@ pub struct Options {
     pub config: Vec<(String, String)>,
     /// The version of the binary, for INFO.
     pub version: String,
+    /// The node, for CLUSTER.
+    pub node: NodeId,
     /// The port, for INFO and CONFIG GET.
     pub port: u16,
+    /// Where clients with TLS connect. Default: nowhere.
+    pub tls_address: Option<SocketAddr>,
+    /// How `SENTINEL` and `CLUSTER` answer.
+    pub discovery: Discovery,
+    /// The host of the gateway. Default: none, so no node is discovered and no key is counted.
+    pub surroundings: Option<Arc<dyn Surroundings>>,
     /// The node's other listeners and their ports, for INFO. Default: none.
     pub other_ports: Vec<(&'static str, u16)>,
     /// How many connections the node takes, for INFO and CONFIG GET. Default: 10,000.
@@ -79,7 +89,11 @@ impl Default for Options {
             keepalive: Duration::from_secs(300),
             config: Vec::new(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            node: NodeId(0),
             port: 0,
+            tls_address: None,
+            discovery: Discovery::default(),
+            surroundings: None,
             other_ports: Vec::new(),
             connections_max: 10_000,
             has_io_threads: false,
@@ -88,6 +102,32 @@ impl Default for Options {
             seed: 0,
         }
     }
+}
+
+/// How clients in Sentinel or Cluster mode find a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Discovery {
+    /// The names of the masters that `SENTINEL` knows. Default: `mymaster`, as in Redis' own example.
+    pub sentinel_masters: Vec<String>,
+    /// Default: off, since some clients use the error of `CLUSTER` to detect a standalone server.
+    pub cluster_mode: ClusterMode,
+}
+
+impl Default for Discovery {
+    fn default() -> Discovery {
+        Discovery { sentinel_masters: vec!["mymaster".into()], cluster_mode: ClusterMode::Off }
+    }
+}
+
+/// Who is told that this is a Redis Cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterMode {
+    /// Nobody.
+    Off,
+    /// Clients that send `CLUSTER`.
+    On,
+    /// Also those that look for `cluster_enabled:1` in `INFO`.
+    Announced,
 }
 
 /// Is told the group of each command and how many microseconds it took.

@@ -48,7 +48,7 @@ pub struct Host {
     machine: Machine,
     rows: BTreeMap<RowKey, Bytes>,
     applied: Stamp,
-    now: Time,
+    pub now: Time,
 }
 
 impl Host {
@@ -347,6 +347,7 @@ impl Host {
 
     fn status(&self) -> Status {
         let node = |id| NodeStatus {
+            is_outdated: false,
             node: NodeId(id),
             incarnation: Incarnation(0xabc0 + id),
             address: format!("127.0.0.1:{}", 7600 + id),
@@ -392,6 +393,7 @@ impl Host {
             damaged_segments: 0,
             cluster_version: Some(base::ClusterVersion::LATEST),
             expiry_lag_ms: 0,
+            expired_keys: 0,
             tombstones_passed: 0,
             requests_waiting: 0,
             memory_bytes: 1024,

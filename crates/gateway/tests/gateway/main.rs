@@ -2,6 +2,7 @@
 
 mod beside;
 mod current;
+mod discovery;
 mod host;
 mod limits;
 mod parsed_ahead;

@@ -44,7 +44,7 @@ pub struct Access {
 
 /// One node's side of the kit.
 pub struct NodeHost {
-    node: runtime::Cluster,
+    pub(super) node: runtime::Cluster,
     services: &'static [Service],
     database: Database,
     metrics: Registry,
@@ -54,7 +54,7 @@ pub struct NodeHost {
     access: Access,
     users: NodeUsers,
     logins: Logins,
-    nodes: Nodes,
+    pub(super) nodes: Nodes,
     directory: PathBuf,
     dev: bool,
     listeners: Vec<SocketAddr>,

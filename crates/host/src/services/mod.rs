@@ -5,6 +5,7 @@
 //! | `host` | the node as services see it: database, logins, permissions |
 //! | `nodes` | the other nodes with their listeners, and calls to them |
 //! | `address_book` | keeps those listeners' addresses across a restart |
+//! | `surroundings` | gives the Redis gateway those addresses, and figures for `INFO` |
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `port`, `socket` | admit a listener's clients, and watch their streams |
@@ -19,6 +20,7 @@ mod nodes;
 mod port;
 mod running;
 mod socket;
+mod surroundings;
 mod threads;
 mod usage;
 mod users;
@@ -28,6 +30,7 @@ pub use logins::LoginQueues;
 pub use nodes::Advertised;
 pub use port::{Arrival, Port};
 pub use running::{Running, Sockets, Start};
+pub use surroundings::RedisSurroundings;
 pub use threads::Threads;
 pub use users::DEV_KEY;
 

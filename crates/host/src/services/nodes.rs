@@ -3,6 +3,9 @@
 //! Membership and liveness come from the node's status. Each node is asked for the addresses of its
 //! listeners, and says whether it is about to stop. Until it answers, it keeps its last known
 //! addresses. Nothing runs until a service wants the list.
+//!
+//! The question also says whether Redis clients in Sentinel or Cluster mode have asked for the list,
+//! so every node that they can be sent to knows that there are such clients.
 
 use super::address_book::AddressBook;
 use base::{Bytes, NodeId};
@@ -22,6 +25,10 @@ use std::time::{Duration, Instant};
 const LISTENERS: &str = "node-listeners";
 /// The name under which a node is told to refresh its list.
 const REFRESH: &str = "node-refresh";
+/// The request for the listeners, once Redis clients discover nodes.
+const DISCOVERED: Bytes = Bytes::from_static(b"discovered");
+/// An older list is not given to those clients, who ask because their node has just failed.
+const DISCOVERABLE: Duration = Duration::from_millis(1_200);
 /// An older list is refreshed in the background.
 const FRESH: Duration = Duration::from_millis(500);
 /// An older list is refreshed before it is returned.
@@ -63,6 +70,7 @@ struct Shared {
     list: Mutex<Option<(Arc<[Node]>, Instant)>>,
     refreshing: Arc<tokio::sync::Mutex<()>>,
     is_stopping: Arc<AtomicBool>,
+    is_discovered: Arc<AtomicBool>,
 }
 
 impl Nodes {
@@ -73,11 +81,18 @@ impl Nodes {
         let is_stopping = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_stopping);
         let describe = move || answers[usize::from(flag.load(SeqCst))].clone();
-        calls.serve(LISTENERS, Arc::new(move |_, _| Box::pin(ready(describe()))));
+        let is_discovered = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_discovered);
+        let answer = move |_, request: Bytes| {
+            flag.fetch_or(request == DISCOVERED, SeqCst);
+            Box::pin(ready(describe())) as Later<Bytes>
+        };
+        calls.serve(LISTENERS, Arc::new(answer));
         let (list, refreshing) = Default::default();
         let addresses = AddressBook::open(directory);
-        let nodes =
-            Nodes(Arc::new(Shared { node, calls, addresses, list, refreshing, is_stopping }));
+        let shared =
+            Shared { node, calls, addresses, list, refreshing, is_stopping, is_discovered };
+        let nodes = Nodes(Arc::new(shared));
         let own = nodes.clone();
         let refresh = move |_, _| {
             let refreshed = own.current_nodes();
@@ -103,6 +118,34 @@ impl Nodes {
         }
     }
 
+    /// The list for a Redis client that looks for a node, or `None` while it is being refreshed.
+    pub fn for_discovery(&self) -> Option<Arc<[Node]>> {
+        let is_first = !self.0.is_discovered.swap(true, SeqCst);
+        if is_first || self.cached(FRESH).is_none() {
+            self.clone().refresh_in_background();
+        }
+        self.cached(DISCOVERABLE)
+    }
+
+    /// Whether such a client has asked any node.
+    pub fn has_discovering_clients(&self) -> bool {
+        self.0.is_discovered.load(SeqCst)
+    }
+
+    /// How many nodes this one knows, with itself.
+    pub fn count(&self) -> u32 {
+        self.0.node.links().len() as u32 + 1
+    }
+
+    fn refresh_in_background(self) {
+        if let Ok(turn) = Arc::clone(&self.0.refreshing).try_lock_owned() {
+            tokio::spawn(async move {
+                self.refresh().await;
+                drop(turn);
+            });
+        }
+    }
+
     fn cached(&self, age_max: Duration) -> Option<Arc<[Node]>> {
         let list = self.0.list();
         list.as_ref().filter(|(_, at)| at.elapsed() <= age_max).map(|(it, _)| Arc::clone(it))
@@ -113,12 +156,7 @@ impl Nodes {
             return list;
         }
         if let Some(list) = self.cached(USABLE) {
-            if let Ok(turn) = Arc::clone(&self.0.refreshing).try_lock_owned() {
-                tokio::spawn(async move {
-                    self.refresh().await;
-                    drop(turn);
-                });
-            }
+            self.refresh_in_background();
             return list;
         }
         let _turn = self.0.refreshing.lock().await;
@@ -141,7 +179,8 @@ impl Nodes {
             let has_answered = |it: &Node| !it.listeners.is_empty() && it.is_up();
             let is_known = previous.iter().any(|it| it.id == member.node.0 && has_answered(it));
             let patience = if is_known { REPEATED_ANSWER_MAX } else { ANSWER_MAX };
-            let call = self.call(member.node.0, LISTENERS, Bytes::new(), patience);
+            let request = if self.has_discovering_clients() { DISCOVERED } else { Bytes::new() };
+            let call = self.call(member.node.0, LISTENERS, request, patience);
             member.live.then(|| tokio::spawn(call))
         };
         let questions: Vec<_> = members.iter().map(ask).collect();

@@ -2,7 +2,7 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{Port, Threads, usage};
+use super::{Port, RedisSurroundings, Threads, usage};
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use axum::Router;
 use kit::cli::report::{Exit, Failed};
@@ -44,6 +44,8 @@ pub struct Start<'a> {
     pub tls: Option<tls::Setup>,
     /// The addresses that clients are told instead of the bound ones.
     pub advertised: Advertised,
+    /// What the Redis gateway asks.
+    pub surroundings: Arc<RedisSurroundings>,
     /// The parent of the services' directories.
     pub directory: PathBuf,
     /// Whether this is `underpin dev`.
@@ -125,6 +127,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     let host = NodeHost::new(server, all, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
+    start.surroundings.connect(&host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
     book.into_iter().for_each(|book| crate::users::usage::report(book, host.metrics()));
 

@@ -171,6 +171,8 @@ pub(crate) struct Core {
     pub work: Work,
     /// Requests whose steps are noted.
     pub traces: Traces,
+    /// Expired keys that this node has deleted as a leader.
+    pub expired_keys: u64,
     /// Percent of its usual work that a turn may do.
     pub share: usize,
     pub stopping: bool,
@@ -221,6 +223,7 @@ impl Core {
             room: Room::Ample,
             work: Work::default(),
             traces: Traces::new(boot.boot),
+            expired_keys: 0,
             share: 100,
             answered_bytes: 0,
             position: Stamp(0),

@@ -38,6 +38,7 @@ impl Node {
                 let led = self.store.replicas.values().filter(|replica| replica.leads());
                 led.map(|replica| replica.data.sweeper.lag_ms).max().unwrap_or(0)
             },
+            expired_keys: self.core.expired_keys,
             tombstones_passed: self.core.engine.stats().tombstones_passed,
             requests_waiting: self.router.clients.waiting() as u64,
             memory_bytes: (self.core.engine.memory_bytes() + self.core.collections.journal_bytes())

@@ -198,7 +198,7 @@ fn of_redis_command(name: &str) -> Option<&'static [Category]> {
         | "debug|sleep" | "failover" | "latency|doctor" | "latency|graph" | "latency|histogram"
         | "latency|history" | "latency|latest" | "latency|reset" | "module|list" | "module|load"
         | "monitor" | "replicaof" | "save" | "shutdown" | "slaveof" | "slowlog|get" | "slowlog|len"
-        | "slowlog|reset" => &[Admin, Slow, Dangerous],
+        | "slowlog|reset" | "sentinel" => &[Admin, Slow, Dangerous],
         "client|kill" | "client|list" | "client|no-evict" | "client|pause" | "client|unblock"
         | "client|unpause" => &[Admin, Slow, Dangerous, Connection],
         "time" => &[Fast],

@@ -20,7 +20,7 @@ pub(super) fn needs_no_key(name: &str) -> bool {
         // The server and the cluster.
         | "acl" | "bgrewriteaof" | "bgsave" | "cluster" | "config" | "debug" | "failover" | "info"
         | "lastsave" | "latency" | "lolwut" | "memory" | "module" | "replicaof" | "role" | "save"
-        | "shutdown" | "slaveof" | "slowlog" | "underpin.node" | "underpin.recover"
+        | "sentinel" | "shutdown" | "slaveof" | "slowlog" | "underpin.node" | "underpin.recover"
         | "underpin.replace" | "underpin.status" | "underpin.transfer" | "underpin.users"
     )
 }

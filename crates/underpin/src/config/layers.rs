@@ -8,6 +8,7 @@ use crate::services;
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
+use gateway::resp::{ClusterMode, Discovery};
 use host::sizing::{self, Sharing, Sizes};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -294,10 +295,11 @@ impl Loaded {
         let tls = self.tls(closed, &mut problems);
         let peer_tls = self.peer_tls(&mut problems);
         let resp_advertised = self.advertised(&mut problems);
-        let advertised = host::services::Advertised {
+        let mut advertised = host::services::Advertised {
             plain: self.advertised_in("listen", &mut problems),
             tls: self.advertised_in("tls", &mut problems),
         };
+        self.advertise_resp(&mut advertised, &mut problems);
         self.check_ports(&mut problems);
         self.check_peers(&mut problems);
         if !problems.is_empty() {
@@ -343,9 +345,23 @@ impl Loaded {
                 Some((Value::List(patterns), _)) => patterns.clone(),
                 _ => Vec::new(),
             },
+            discovery: self.discovery(),
             numbers: self.numbers(),
             log_level: self.text("logging.level").parse().expect("a choice of the table"),
         })
+    }
+
+    fn discovery(&self) -> Discovery {
+        let cluster_mode = match self.text("redis.cluster_mode") {
+            "on" => ClusterMode::On,
+            "announced" => ClusterMode::Announced,
+            _ => ClusterMode::Off,
+        };
+        let sentinel_masters = match self.values.get("redis.sentinel_masters") {
+            Some((Value::List(names), _)) if !names.is_empty() => names.clone(),
+            _ => Discovery::default().sentinel_masters,
+        };
+        Discovery { sentinel_masters, cluster_mode }
     }
 
     fn login_required(&self) -> bool {
@@ -520,6 +536,21 @@ impl Loaded {
         self.told("listen.resp_advertised", problems).or_else(|| {
             Some(self.address("listen.resp")).filter(|listening| !listening.is_unspecified())
         })
+    }
+
+    /// Adds the addresses that Redis clients discover. `underpin init --tls` gives
+    /// `listen.resp_advertised` the port with TLS, which is then not for the other clients.
+    fn advertise_resp(&self, to: &mut host::services::Advertised, problems: &mut Vec<Problem>) {
+        let given = |name| match self.values.get(name) {
+            Some((Value::Address(address), _)) => Some(address.clone()),
+            _ => None,
+        };
+        let (plain, tls_port) =
+            (given("listen.resp_advertised"), given("tls.resp").map(|it| it.port));
+        let on_same_host = plain.clone().zip(tls_port).map(|(it, port)| Address { port, ..it });
+        let tls = self.told("tls.resp_advertised", problems).or(on_same_host);
+        to.plain.extend(plain.filter(|it| Some(it.port) != tls_port).map(|it| ("resp", it)));
+        to.tls.extend(tls.map(|it| ("resp", it)));
     }
 
     /// The settings `SECTION.NAME_advertised` of the services' listeners, by name.

@@ -110,6 +110,8 @@ pub struct Config {
     pub compresses_tables: bool,
     /// Patterns of the channels that are published over a multicast tree.
     pub multicast_channels: Vec<String>,
+    /// How Redis clients in Sentinel or Cluster mode find a node.
+    pub discovery: gateway::resp::Discovery,
     /// Settings without a field of their own here: limits and tuning, by their full name.
     pub numbers: BTreeMap<&'static str, u64>,
     /// How much is logged.

@@ -128,7 +128,7 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Address,
         default: "",
         about: &[
-            "The address for Redis clients that `underpin status` reports, if it differs from",
+            "The address that `underpin status`, SENTINEL and CLUSTER report, if it differs from",
             "`resp`. Set it if `resp` is 0.0.0.0 or is behind a port mapping.",
         ],
     },
@@ -314,6 +314,17 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "tls.resp_advertised",
+        section: "tls",
+        key: "resp_advertised",
+        kind: Kind::Address,
+        default: "",
+        about: &[
+            "The address that SENTINEL and CLUSTER report to clients with TLS. By default it is the",
+            "host of [listen] resp_advertised with the port of `resp`.",
+        ],
+    },
+    Setting {
         full_name: "tls.zookeeper",
         section: "tls",
         key: "zookeeper",
@@ -424,6 +435,31 @@ const BUILT_IN: &[Setting] = &[
         about: &[
             "Patterns, as for PSUBSCRIBE, of the channels whose messages this node publishes over a",
             "multicast tree. Other messages are sent to every node directly.",
+        ],
+    },
+    Setting {
+        full_name: "redis.sentinel_masters",
+        section: "redis",
+        key: "sentinel_masters",
+        kind: Kind::List(|name| match name.contains(char::is_whitespace) {
+            true => Err(format!("`{name}` has a space, which the name of a master cannot have")),
+            false => Ok(()),
+        }),
+        default: "",
+        about: &[
+            "The master names that clients in Sentinel mode ask for. Each stands for the whole",
+            "cluster. Without this setting, the only name is `mymaster`.",
+        ],
+    },
+    Setting {
+        full_name: "redis.cluster_mode",
+        section: "redis",
+        key: "cluster_mode",
+        kind: Kind::Choice(&["off", "on", "announced"]),
+        default: "off",
+        about: &[
+            "With `on`, clients in Cluster mode can connect. With `announced`, INFO also shows",
+            "cluster_enabled:1 to every client, which some older ones in that mode need.",
         ],
     },
     Setting {

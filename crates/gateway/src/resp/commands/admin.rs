@@ -87,11 +87,6 @@ pub fn replicaof(args: &[Bytes], out: &mut Out) {
     write_status(out, result);
 }
 
-/// What belongs to Redis' own cluster, in its words: clients know by them that there is none.
-pub fn no_cluster(out: &mut Out) {
-    write_status(out, Err("ERR This instance has cluster support disabled".into()));
-}
-
 /// FAILOVER
 pub fn failover(out: &mut Out) {
     let why = "ERR there is no single master to be replaced; UNDERPIN.TRANSFER transfers a \

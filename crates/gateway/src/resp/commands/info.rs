@@ -4,25 +4,27 @@
 //! here. Underpin's own fields have a section of their own.
 
 use super::connection::REDIS_VERSION;
+use crate::resp::options::ClusterMode;
 use crate::resp::server::shared::Server;
+use crate::resp::surroundings::KeyCount;
 use api::Status;
 use base::Bytes;
 
 type Section = (&'static str, fn(&Status, &Server, &mut Vec<u8>));
 
-const SECTIONS: [Section; 12] = [
+const SECTIONS: [Section; 13] = [
     ("Server", general),
     ("Clients", clients),
     ("Memory", memory),
     ("Persistence", persistence),
     ("Stats", stats),
     ("Replication", replication),
+    ("CPU", cpu),
     ("Modules", nothing),
     ("Commandstats", commandstats),
     ("Errorstats", errorstats),
     ("Cluster", cluster),
-    // Counting keys is a walk: DBSIZE.
-    ("Keyspace", nothing),
+    ("Keyspace", keyspace),
     ("Underpin", underpin),
 ];
 
@@ -123,17 +125,40 @@ fn persistence(status: &Status, _: &Server, text: &mut Vec<u8>) {
     line(text, format_args!("aof_last_write_status:{last}"));
 }
 
-fn stats(_: &Status, server: &Server, text: &mut Vec<u8>) {
-    let stats = &server.stats;
+fn stats(status: &Status, server: &Server, text: &mut Vec<u8>) {
+    let (stats, usage) = (&server.stats, server.usage());
+    let [commands, received, sent] = stats.rates;
     line(text, format_args!("total_connections_received:{}", stats.connections));
     line(text, format_args!("total_commands_processed:{}", stats.commands));
+    line(text, format_args!("instantaneous_ops_per_sec:{commands}"));
+    line(text, format_args!("total_net_input_bytes:{}", usage.received_bytes));
+    line(text, format_args!("total_net_output_bytes:{}", usage.sent_bytes));
+    line(text, format_args!("instantaneous_input_kbps:{:.2}", received as f64 / 1024.0));
+    line(text, format_args!("instantaneous_output_kbps:{:.2}", sent as f64 / 1024.0));
     line(text, format_args!("total_error_replies:{}", stats.errors));
     line(text, format_args!("keyspace_hits:{}", stats.hits));
     line(text, format_args!("keyspace_misses:{}", stats.misses));
+    line(text, format_args!("expired_keys:{}", status.expired_keys));
     line(text, format_args!("evicted_keys:0"));
     line(text, format_args!("evicted_clients:{}", stats.evicted));
     line(text, format_args!("sync_full:0"));
     line(text, format_args!("latest_fork_usec:0"));
+}
+
+fn cpu(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    if let Some((user, system)) = server.usage().cpu {
+        line(text, format_args!("used_cpu_sys:{:.6}", system.as_secs_f64()));
+        line(text, format_args!("used_cpu_user:{:.6}", user.as_secs_f64()));
+    }
+}
+
+/// As in Redis, an empty database has no line.
+fn keyspace(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    let counts = server.key_counts.iter().filter(|it| it.bucket.is_database() && it.keys > 0);
+    for KeyCount { bucket, keys, expiring, ttl_ms_mean } in counts {
+        let db = bucket.0;
+        line(text, format_args!("db{db}:keys={keys},expires={expiring},avg_ttl={ttl_ms_mean}"));
+    }
 }
 
 fn commandstats(_: &Status, server: &Server, text: &mut Vec<u8>) {
@@ -155,8 +180,7 @@ fn errorstats(_: &Status, server: &Server, text: &mut Vec<u8>) {
     }
 }
 
-/// Every node takes writes, so every node calls itself a master. The others are no replicas that a
-/// client of Redis could find by an address of theirs, so none is listed.
+/// Every node takes writes, so every node calls itself a master, and lists no replicas.
 fn replication(status: &Status, _: &Server, text: &mut Vec<u8>) {
     let others = status.nodes.iter().filter(|node| node.node != status.node && node.live).count();
     let cluster = status.cluster.to_string();
@@ -170,8 +194,9 @@ fn replication(status: &Status, _: &Server, text: &mut Vec<u8>) {
 /// None, and what is asked for of them is nothing.
 fn nothing(_: &Status, _: &Server, _: &mut Vec<u8>) {}
 
-fn cluster(_: &Status, _: &Server, text: &mut Vec<u8>) {
-    line(text, format_args!("cluster_enabled:0"));
+fn cluster(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    let is_announced = server.options.discovery.cluster_mode == ClusterMode::Announced;
+    line(text, format_args!("cluster_enabled:{}", u8::from(is_announced)));
 }
 
 fn underpin(status: &Status, _: &Server, text: &mut Vec<u8>) {

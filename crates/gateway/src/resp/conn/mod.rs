@@ -163,10 +163,13 @@ impl Conn {
         out: &mut Vec<FromConn>,
     ) -> Option<Completed> {
         let slot = &self.pipeline.slots[at];
-        // A node without any replica refuses the delay, so the retries would never end.
+        // A node without any replica refuses the delay, so the retries would never end. Those of
+        // INFO do, and it must be answered there too.
         let stalled_error = match (&slot.body, &answer.result) {
             (Body::Waiting(Format::Done), Err(failure))
-                if self.pipeline.stalled.is_some() && self.pipeline.barrier == Some(answer.seq) =>
+                if self.pipeline.stalled.is_some()
+                    && self.pipeline.barrier == Some(answer.seq)
+                    && slot.spec.name != "info" =>
             {
                 Some(errors::failure(slot.spec, failure))
             }

@@ -240,6 +240,12 @@ impl Pipeline {
         self.closing = true;
     }
 
+    /// Ends the connection after the replies that come before the slot `at`.
+    pub fn quit_before(&mut self, at: usize) {
+        self.slots.iter_mut().skip(at).for_each(|slot| slot.silent = true);
+        (self.reply_mode, self.stalled, self.closing) = (ReplyMode::None, None, true);
+    }
+
     /// Ends the connection at once.
     pub fn kill(&mut self) {
         (self.closing, self.killed) = (true, true);

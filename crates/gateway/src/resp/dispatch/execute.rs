@@ -6,15 +6,18 @@ use super::{exec, handlers, wrappers};
 use crate::guard::sleep;
 use crate::resp::commands::filtered_scan::{self, ScanStep};
 use crate::resp::commands::pause::{self, Unblock};
-use crate::resp::commands::{buckets, pubsub, system_buckets, transaction};
+use crate::resp::commands::{buckets, info, pubsub, system_buckets, transaction};
 use crate::resp::conn::Conn;
+use crate::resp::options::ClusterMode;
 use crate::resp::reply::errors::{CommandError, exec_abort};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::resp::reply::scan::write_page;
 use crate::resp::server::shared::Server;
 use crate::resp::server::{access, login};
-use crate::resp::table::{self, Context, FlowCommand as F, Run, Spec};
+use crate::resp::table::{
+    self, CallCommand as C, Context, FlowCommand as F, LocalCommand as L, Run, Spec,
+};
 use api::leaderless::Ask;
 use api::{Call, FromConn, channel};
 use base::{Bytes, Time};
@@ -26,6 +29,8 @@ use wire::resp::Out;
 
 /// How long a paused connection waits before it looks whether the pause goes on.
 const LOOK_MS: u64 = 50;
+/// The same for one that waits for the host to ask the nodes, or to count the keys.
+const HOST_MS: u64 = 2;
 
 /// Executes a command. CLIENT UNBLOCK is returned to the caller, because it resumes the requests of
 /// another connection.
@@ -80,6 +85,9 @@ pub fn execute(
                 conn.pipeline.wait_for(seq); // As Redis does: what follows comes after it.
             }
         }
+        Run::Call(_) | Run::Local(_) if waits_for_host(server, spec, args) => {
+            send_and_retry(conn, server, &context, sleep(HOST_MS), args, cost, out);
+        }
         Run::Call(command) => match handlers::call(command, conn, server, &context, args) {
             Ok((call, format)) => {
                 let changes = match &format {
@@ -101,6 +109,21 @@ pub fn execute(
         Run::Flow(command) => return flow(command, conn, server, &context, args, cost, out),
     }
     None
+}
+
+/// Fetches what a command needs from the host. Returns whether that is not there yet.
+#[inline(never)]
+fn waits_for_host(server: &mut Server, spec: &Spec, args: &[Bytes]) -> bool {
+    match spec.run {
+        Run::Local(L::Cluster) if server.options.discovery.cluster_mode == ClusterMode::Off => {
+            false
+        }
+        Run::Local(L::Cluster | L::Sentinel) => !server.directory.refresh(&server.options),
+        Run::Call(C::Info) => {
+            info::sections(&args[1..]).contains(&"Keyspace") && !server.refresh_key_counts()
+        }
+        _ => false,
+    }
 }
 
 /// Executes a command that changes how the connection continues.

@@ -3,9 +3,9 @@
 
 use crate::resp::commands::connection::{self, Login};
 use crate::resp::commands::{
-    acl, admin, buckets, client, command, config, consistency, ids, latency, members, pause,
-    pubsub, recover, scan, session, shards, slowlog, snapshot, status, trace, tracking,
-    transaction, watch,
+    acl, admin, buckets, client, cluster, command, config, consistency, ids, latency, members,
+    pause, pubsub, recover, scan, sentinel, session, shards, slowlog, snapshot, status, trace,
+    tracking, transaction, watch,
 };
 use crate::resp::conn::Conn;
 use crate::resp::reply::format::Plan;
@@ -46,7 +46,9 @@ pub fn local(
         L::Failover => admin::failover(out),
         L::Lastsave => admin::lastsave(now, out),
         L::Lolwut => admin::lolwut(&server.options, out),
-        L::NoCluster => admin::no_cluster(out),
+        L::Cluster => cluster::cluster(server, conn, args, out),
+        L::ClusterAccept => cluster::accept(&server.options, out),
+        L::Sentinel => sentinel::sentinel(server, conn, args, out),
         L::NoModules => admin::no_modules(out),
         L::Replicaof => admin::replicaof(args, out),
         L::Rewrite => admin::rewrite(out),

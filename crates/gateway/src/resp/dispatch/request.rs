@@ -21,11 +21,11 @@ use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Body, Slot};
 use crate::resp::server::access::{self, Ready};
 use crate::resp::server::shared::Server;
-use crate::resp::server::{quota, revocation};
+use crate::resp::server::{discovery, quota, revocation};
 use crate::resp::table::{self, Context, Run, Spec};
 use api::{Answer, FromConn, Reply};
 use base::key::KEY_BYTES_MAX;
-use base::{Bytes, ConnId, Mono, Time};
+use base::{Bytes, ConnId, Failure, Mono, NotDone, Time};
 use state::kv::{self, Outcome};
 use state::redis::args::is;
 use std::time::Duration;
@@ -228,6 +228,11 @@ fn answer_command(
     {
         let found = !matches!(answers.first(), Some(kv::Answer::Nil));
         *(if found { &mut server.stats.hits } else { &mut server.stats.misses }) += 1;
+    }
+    if matches!(answer.result, Err(Failure::NotDone(NotDone::Stopping)))
+        && discovery::must_close_at_stop(&server.options, conn)
+    {
+        conn.pipeline.quit_before(at);
     }
     let bytes = api::weight(&answer.result);
     if !conn.pipeline.slots[at].silent {

@@ -7,6 +7,7 @@ pub mod access;
 pub mod acl_log;
 pub mod audit;
 pub mod connections;
+pub mod discovery;
 pub mod latency;
 pub mod login;
 pub mod monitor;

@@ -3,6 +3,7 @@
 
 use super::acl_log::{self, AclLog};
 use super::connections::Connections;
+use super::discovery::Directory;
 use super::latency::Latency;
 use super::pause::Pause;
 use super::slowlog::Slowlog;
@@ -11,6 +12,7 @@ use crate::guard::Guard;
 use crate::resp::conn::Conn;
 use crate::resp::conn::settings::State;
 use crate::resp::options::Options;
+use crate::resp::surroundings::{KeyCount, ProcessUsage};
 use crate::sampler::Sampler;
 use base::{ConnId, Mono, Random, Time};
 use state::users::{DEFAULT, Denied, User};
@@ -43,6 +45,9 @@ pub struct Server {
     pub unreviewed: Unreviewed,
     pub acl_log: AclLog,
     pub sampler: Sampler,
+    pub directory: Directory,
+    /// The last count of the keys, for INFO.
+    pub key_counts: Vec<KeyCount>,
     /// See [`api::Gateway::take_joined`].
     pub joined: u64,
 }
@@ -67,6 +72,8 @@ impl Server {
             users_ticket: 0,
             unreviewed: BTreeMap::new(),
             acl_log: AclLog::default(),
+            directory: Directory::default(),
+            key_counts: Vec::new(),
             joined: 0,
         }
     }
@@ -152,6 +159,17 @@ impl Server {
             self.users_due = Mono(0);
         }
         read
+    }
+
+    /// Takes over the host's count of the keys. Returns false if a new one will be there in a moment.
+    pub fn refresh_key_counts(&mut self) -> bool {
+        let Some(surroundings) = &self.options.surroundings else { return true };
+        surroundings.key_counts().map(|counts| self.key_counts = counts).is_some()
+    }
+
+    /// What the process has used since it started.
+    pub fn usage(&self) -> ProcessUsage {
+        self.options.surroundings.as_ref().map(|it| it.usage()).unwrap_or_default()
     }
 
     /// Records in ACL LOG that a rule has denied a request.

@@ -1,6 +1,9 @@
 //! The counters that INFO shows.
 
 use crate::resp::reply::output::Output;
+use crate::resp::surroundings::ProcessUsage;
+use base::Mono;
+use base::time::SECOND;
 use std::collections::BTreeMap;
 
 /// Numbers for INFO.
@@ -17,9 +20,25 @@ pub struct Stats {
     /// Reads that found something, and those that did not.
     pub hits: u64,
     pub misses: u64,
+    /// Commands, bytes received and bytes sent in a second, as they were last measured.
+    pub rates: [u64; 3],
+    /// When that was, and their totals then.
+    measured: Option<(Mono, [u64; 3])>,
 }
 
 impl Stats {
+    /// Measures the rates, if a second has passed since the last time.
+    pub fn measure_rates(&mut self, now: Mono, usage: ProcessUsage) {
+        let totals = [self.commands, usage.received_bytes, usage.sent_bytes];
+        let (since, before) = *self.measured.get_or_insert((now, totals));
+        let elapsed_ns = now.since(since);
+        if elapsed_ns >= SECOND {
+            let rate =
+                |at: usize| totals[at].saturating_sub(before[at]) * 1000 / (elapsed_ns / 1_000_000);
+            (self.rates, self.measured) = (std::array::from_fn(rate), Some((now, totals)));
+        }
+    }
+
     /// Counts the errors that were written there since the last time.
     pub fn count_errors(&mut self, output: &mut Output) {
         while let Some(code) = output.take_error() {

@@ -18,7 +18,7 @@ use api::trace::Step;
 use base::codec::{DecodeError, Reader};
 use base::{Bytes, Entry, EntryKind, Failure, Index, Mono, NodeId, Stamp};
 use large::LargeEntry;
-use results::store;
+use results::{deleted_keys, store};
 use state::Changes;
 use state::machine::Command;
 use std::collections::VecDeque;
@@ -271,6 +271,9 @@ impl Applier {
             let reply = answer.map_or(applied, |(_, reply)| reply);
             if position + 1 < commands.len() {
                 loaded.note(&changes);
+            }
+            if ours.is_some() && matches!(command, Command::Sweep { .. }) {
+                cx.core.expired_keys += deleted_keys(&changes);
             }
             store(cx, writer, stamp, &mut changes, ours.is_some());
             if let Command::HashMark = command {

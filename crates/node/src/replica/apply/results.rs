@@ -5,7 +5,11 @@ use crate::replica::context::Context;
 use crate::replica::write::Writer;
 use api::{Reply, channel};
 use base::{Failure, Index, Stamp};
+use state::keyspace::row;
+use state::kv::Bucket;
+use state::kv::BucketKind::{Database, Hashed, Ordered};
 use state::{Change, Changes, ShardKind, two_phase};
+use std::collections::BTreeSet;
 
 /// Writes a command's changes to the rows, and informs watchers, caches and subscribers. `ours` says
 /// that this node has proposed the command.
@@ -35,6 +39,20 @@ pub(super) fn store(
     }
     cx.driver.rows_changed(changes);
     cx.data.write(cx.core, changes);
+}
+
+/// How many keys of clients these changes delete. A sweep may delete one several times.
+pub(super) fn deleted_keys(changes: &Changes) -> u64 {
+    let is_clients = |bucket: Bucket| matches!(bucket.kind(), Database | Hashed | Ordered);
+    let deleted = changes.iter().filter_map(|change| match change {
+        Change::Delete(at)
+            if row::is_key(at) && row::bucket_of(at.space).is_some_and(is_clients) =>
+        {
+            Some(at)
+        }
+        _ => None,
+    });
+    BTreeSet::from_iter(deleted).len() as u64
 }
 
 /// Removes the messages for channels, which no replica stores. Only the node that proposed the command

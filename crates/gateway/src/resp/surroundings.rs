@@ -1,0 +1,56 @@
+//! What the gateway learns from the process that hosts it, since a state machine cannot measure it.
+
+use state::kv::Bucket;
+use std::time::Duration;
+
+/// The host of the gateway. None of these methods waits.
+pub trait Surroundings: std::fmt::Debug + Send + Sync {
+    /// The nodes of the cluster. `None` means that they are being asked, which takes a moment.
+    fn nodes(&self) -> Option<Vec<Member>>;
+
+    /// Whether clients of this cluster find their nodes through `SENTINEL` or `CLUSTER`.
+    fn has_discovering_clients(&self) -> bool;
+
+    /// A recent count of the keys. `None` means that a count has just begun.
+    fn key_counts(&self) -> Option<Vec<KeyCount>>;
+
+    /// What the process has used since it started.
+    fn usage(&self) -> ProcessUsage;
+}
+
+/// A node, as Redis clients reach it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// Its number.
+    pub id: u64,
+    /// Whether clients should be sent there: it is alive, and neither stopping nor being drained.
+    pub takes_clients: bool,
+    /// Its advertised host and port without TLS.
+    pub plain: Option<(String, u16)>,
+    /// The same with TLS.
+    pub tls: Option<(String, u16)>,
+}
+
+/// A line of `INFO keyspace`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyCount {
+    /// The database or bucket.
+    pub bucket: Bucket,
+    /// How many keys it has.
+    pub keys: u64,
+    /// About how many of them have a TTL.
+    pub expiring: u64,
+    /// About what is left of those TTLs on average.
+    pub ttl_ms_mean: u64,
+}
+
+/// What a process has used since it started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProcessUsage {
+    /// Processor time in user mode and in the kernel, if the system reports it.
+    pub cpu: Option<(Duration, Duration)>,
+    /// Bytes that the node has received from clients.
+    pub received_bytes: u64,
+    /// Bytes that it has sent to them.
+    pub sent_bytes: u64,
+}
