@@ -328,6 +328,10 @@ pub struct Status {
     pub expiry_lag_ms: u64,
     /// Expired keys that it has deleted as a leader since it started.
     pub expired_keys: u64,
+    /// Keys that it has evicted from caches as a leader since it started.
+    pub evicted_keys: u64,
+    /// The databases and buckets that have a size limit.
+    pub caches: Vec<CacheStatus>,
     /// Tombstones that its range reads have passed since it started.
     pub tombstones_passed: u64,
     /// Requests waiting.
@@ -360,6 +364,19 @@ impl Status {
             ),
         })
     }
+}
+
+/// A database or bucket with a size limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CacheStatus {
+    /// The database or bucket.
+    pub bucket: kv::Bucket,
+    /// The bucket's name, or the database's number.
+    pub name: String,
+    /// Its limit.
+    pub limit: state::keyspace::cache::CacheLimit,
+    /// About how many bytes it has in the shards that this node leads.
+    pub used_bytes: u64,
 }
 
 /// Ids that a node made for clients since it started, and what clocks did to them.

@@ -107,7 +107,9 @@ impl Engine {
         if read_only && no_writes == Some(false) {
             return Ok(Value::error(WRITES));
         }
-        let mode = Mode { read_only: read_only || no_writes == Some(true), resp3: false };
+        let allow_oom = script.flags.is_some_and(|flags| flags.allow_oom);
+        let mode =
+            Mode { read_only: read_only || no_writes == Some(true), allow_oom, resp3: false };
         let call = Call { sandbox, limits: &self.limits, keys, argv, mode };
         let answer = call.run(&mut self.random, &script.function, &script.name, host)?;
         let is_in_vain = sandbox.control.has_changed_json() && crate::json::only_sets(source);
@@ -147,7 +149,11 @@ impl Engine {
         let (Some(sandbox), Some(function)) = (&self.functions, function) else {
             return Ok(Value::error("ERR Function not found"));
         };
-        let mode = Mode { read_only: declared.flags.no_writes, resp3: false };
+        let mode = Mode {
+            read_only: declared.flags.no_writes,
+            allow_oom: declared.flags.allow_oom,
+            resp3: false,
+        };
         let call = Call { sandbox, limits: &self.limits, keys, argv, mode };
         call.run(&mut self.random, function, &String::from_utf8_lossy(name), host)
     }
@@ -183,7 +189,7 @@ impl Engine {
             limits: &self.limits,
             keys: &[],
             argv: &[],
-            mode: Mode { read_only: true, resp3: false },
+            mode: Mode { read_only: true, allow_oom: false, resp3: false },
         };
         let outcome = call.outcome(&mut self.random, &main, &mut Nobody);
         loading.show(false).map_err(broken)?;

@@ -14,6 +14,8 @@ pub struct Abort;
 pub struct Mode {
     /// The script may not write: a command that would is answered with [`refusal::READ_ONLY`].
     pub read_only: bool,
+    /// The script has the flag `allow-oom`: it may add data to a full cache.
+    pub allow_oom: bool,
     /// The script asked for answers in the form of RESP3, by `redis.setresp(3)`. It matters for
     /// the few commands whose answers differ by more than their types, such as `ZRANGE ...
     /// WITHSCORES`; the types are this crate's to convert.

@@ -358,6 +358,11 @@ impl Page {
         );
         let lag = seconds(status.expiry_lag_ms.saturating_mul(1_000_000));
         Page::sample(self.family(name, "gauge", help), name, &labels, lag);
+        let (name, help) = (
+            "underpin_evicted_keys_total",
+            "Keys that the node has evicted from caches, in the shards that it has led.",
+        );
+        Page::sample(self.family(name, "counter", help), name, &labels, status.evicted_keys);
         let (name, help) =
             ("underpin_tombstones_passed_total", "Deleted rows that range reads had to pass.");
         Page::sample(self.family(name, "counter", help), name, &labels, status.tombstones_passed);

@@ -11,6 +11,7 @@ mod backups;
 mod balancing;
 mod broken_links;
 mod buckets;
+mod caches;
 mod careless;
 mod command_line;
 mod connections;

@@ -55,6 +55,8 @@ const FOLDERS: [Layered; 4] = [
             "timed",
             "catch_up",
             "member",
+            "eviction",
+            "sweeper",
             "scan",
             "history",
             "listings",

@@ -394,6 +394,8 @@ impl Host {
             cluster_version: Some(base::ClusterVersion::LATEST),
             expiry_lag_ms: 0,
             expired_keys: 0,
+            evicted_keys: 0,
+            caches: Vec::new(),
             tombstones_passed: 0,
             requests_waiting: 0,
             memory_bytes: 1024,

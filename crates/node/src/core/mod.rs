@@ -173,6 +173,11 @@ pub(crate) struct Core {
     pub traces: Traces,
     /// Expired keys that this node has deleted as a leader.
     pub expired_keys: u64,
+    /// Keys that it has evicted from caches as a leader.
+    pub evicted_keys: u64,
+    /// Whether the map has every entry that this node's `meta` replica knows of. If not, a cache's limit
+    /// may have been lifted, so nothing is evicted. It is kept up to date only while there are caches.
+    pub is_map_current: bool,
     /// Percent of its usual work that a turn may do.
     pub share: usize,
     pub stopping: bool,
@@ -224,6 +229,8 @@ impl Core {
             work: Work::default(),
             traces: Traces::new(boot.boot),
             expired_keys: 0,
+            evicted_keys: 0,
+            is_map_current: false,
             share: 100,
             answered_bytes: 0,
             position: Stamp(0),

@@ -90,6 +90,9 @@ impl Node {
         let before = self.cluster.follow_root(map, self.core.me);
         let (nodes, dead) = (&self.cluster.map.nodes, &self.cluster.map.dead);
         let members_changed = *nodes != before.nodes || *dead != before.dead;
+        if !before.caches.is_empty() {
+            self.limit_all_caches();
+        }
         // Who is removed hears of it before the link is closed.
         for (node, record) in before.nodes {
             if !self.cluster.map.nodes.contains_key(&node) && self.core.roster.is_linked(node) {
@@ -121,6 +124,9 @@ impl Node {
 
     /// Tells replicas and requests of the shards whose records have changed.
     fn spans_changed(&mut self, former: &FormerSpans) {
+        if !self.cluster.map.caches.is_empty() {
+            self.limit_all_caches();
+        }
         self.with_control(|_, cx| {
             hosting::follow_spans(cx, former);
             if cx.cluster.map.has_meta_shards() {

@@ -11,6 +11,7 @@
 //! | `status` | how the node is |
 
 mod answers;
+mod caches;
 mod map;
 mod multi_shard;
 mod peers;
@@ -143,6 +144,7 @@ impl Node {
         if self.core.outbox.may_go_on() {
             self.router.parked.stir();
         }
+        self.check_map_is_current();
         self.tick();
         self.with_ids(|ids, cx| ids.serve_due(cx));
         self.take_requests();

@@ -108,6 +108,7 @@ impl Node {
         }
         self.core.note_silence(&self.cluster.map);
         let round = self.store.replicas.round();
+        self.limit_caches(&round);
         let (tasks, control, mut cx) = self.parts();
         let cx = &mut cx;
         membership::place_replicas(cx, &round);

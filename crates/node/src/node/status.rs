@@ -39,6 +39,8 @@ impl Node {
                 led.map(|replica| replica.data.sweeper.lag_ms).max().unwrap_or(0)
             },
             expired_keys: self.core.expired_keys,
+            evicted_keys: self.core.evicted_keys,
+            caches: self.cache_statuses(),
             tombstones_passed: self.core.engine.stats().tombstones_passed,
             requests_waiting: self.router.clients.waiting() as u64,
             memory_bytes: (self.core.engine.memory_bytes() + self.core.collections.journal_bytes())

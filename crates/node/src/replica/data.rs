@@ -1,5 +1,6 @@
 //! The applied state of a replica: its rows, its state machine and its key bounds.
 
+use super::eviction::Caches;
 use super::fetches::Fetches;
 use super::history::{self, History};
 use super::rows::{LeaderState, Loaded, View};
@@ -37,6 +38,7 @@ pub(crate) struct Data {
     pub(super) fetches: Fetches,
     pub(super) history: History,
     pub sweeper: Sweeper,
+    pub caches: Caches,
 }
 
 impl Data {
@@ -52,6 +54,7 @@ impl Data {
             fetches,
             history,
             sweeper: Sweeper::default(),
+            caches: Caches::default(),
         }
     }
 
@@ -142,12 +145,15 @@ impl Data {
         self.resolve(core, reads)
     }
 
-    /// Lets the history, the listings, the sweeper and the ledger of a `kv` shard follow applied changes.
-    pub(super) fn note(&mut self, core: &Core, stamp: Stamp, changes: &Changes) {
+    /// Lets the history, the listings, the sweeper, the caches and the ledger follow applied changes.
+    pub(super) fn note(&mut self, core: &mut Core, stamp: Stamp, changes: &Changes) {
         self.fetches.listings.note(changes);
         self.history.note(stamp, changes);
         self.trim_history(core);
         self.sweeper.note(stamp, changes);
+        if !self.caches.is_empty() {
+            self.caches.note(core, &self.descriptor, stamp, changes);
+        }
         self.machine.note(changes);
     }
 

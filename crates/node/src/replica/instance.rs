@@ -20,14 +20,14 @@ use crate::core::{Core, Followup, Origin, TreeAction};
 use crate::machine::kv::key_samples::KeySamples;
 use crate::machine::tree::Host;
 use crate::machine::{self, Driver};
-use api::Consistency;
 use api::failover::Inquiry;
 use api::watch::Watch;
+use api::{Call, Consistency};
 use base::{Bytes, Failure, Index, KeyRange, Mono, NodeId, ReplicaId, ShardId};
 use protocols::raft::{self, Raft};
 use state::keyspace::listing::Listing;
 use state::tree::Tree;
-use state::two_phase::{Ledger, TransactionId};
+use state::two_phase::{Ledger, Step, TransactionId};
 use state::{Command, Machine};
 use storage::engine::FetchId as RowFetch;
 use storage::wal::Record;
@@ -357,6 +357,9 @@ impl Replica {
         if self.data.sweeper.is_eager() {
             self.sweep(core, scans, false);
         }
+        if !self.data.caches.are_unlimited() {
+            self.move_hands(core, scans, false);
+        }
     }
 
     /// Lets a leader look for rows that are due or stale.
@@ -367,6 +370,35 @@ impl Replica {
         let now = (self.member.raft.term(), self.member.raft.shard_time(core));
         for search in self.data.sweeper.searches(&self.data.machine, now, is_round) {
             scans.sweep(core, &self.data.descriptor, search);
+        }
+    }
+
+    /// Lets a leader read the next slices of its caches.
+    pub fn move_hands(&mut self, core: &mut Core, scans: &mut Scans, is_round: bool) {
+        if self.data.caches.are_unlimited()
+            || !self.leads()
+            || !self.is_settled()
+            || self.data.loading.is_some()
+        {
+            return;
+        }
+        let now = self.member.raft.shard_time(core);
+        for (slice, rows) in self.data.caches.next_slices(core, now, is_round) {
+            scans.slice_cache(core, &self.data.descriptor, slice, rows);
+        }
+    }
+
+    /// Notes which keys of caches a call uses.
+    pub fn touch(&mut self, core: &Core, call: &Call) {
+        let now = self.member.raft.shard_time(core);
+        match call {
+            Call::Kv(batch) | Call::Once { batch, .. } => self.data.caches.touch(batch, now),
+            Call::TwoPhase { step, .. } => {
+                if let Step::Lock { rows, .. } = &**step {
+                    self.data.caches.touch_rows(rows, now);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -459,6 +491,7 @@ impl Replica {
             self.member.first_commit.get_or_insert(self.member.raft.commit());
         }
         if (before.0 == raft::Role::Leader) != self.leads() {
+            self.data.caches.forget();
             self.writer.queue.redirect_blocked(core, self.id);
             self.with_driver(core, Driver::leadership_changed);
         }

@@ -6,7 +6,7 @@
 //! | part | files | responsibility |
 //! | --- | --- | --- |
 //! | `Member` | `member`, `timed` | Raft: the role, the leader and the commit index |
-//! | `Data` | `data`, `rows`, `fetches`, `history`, `listings`, `sweeper` | the applied rows, their newest changes, the state machine and its expiry |
+//! | `Data` | `data`, `rows`, `fetches`, `history`, `listings`, `sweeper`, `eviction/` | the applied rows, their newest changes, the state machine, expiry and the limits of caches |
 //! | `CatchUp` | `catch_up` | the log that is kept for followers that got a snapshot |
 //! | `Inbox` | `waiters` | the reads that have just arrived |
 //! | `Writer` | `write/`, `kv/` | commands on their way into the log, and key locks |
@@ -28,6 +28,7 @@ mod cold_reads;
 mod context;
 mod data;
 pub mod disk_space;
+mod eviction;
 mod fetches;
 mod flush;
 mod history;

@@ -4,6 +4,7 @@
 //! command that the leader executes, looks its rows up in a [`View`] as it goes, and runs again if one was
 //! not in memory.
 
+use super::eviction::Caches;
 use super::history::History;
 use super::listings;
 use super::listings::Listings;
@@ -18,7 +19,7 @@ use base::{Bytes, Stamp};
 use state::keyspace::events::Events;
 use state::keyspace::listing::{ListRequest, Listed};
 use state::keyspace::row;
-use state::kv::CollectionCache;
+use state::kv::{Bucket, CollectionCache};
 use state::two_phase::{Bounds, position};
 use state::{Change, Changes, RowKey, Rows, Space};
 use std::any::Any;
@@ -108,6 +109,8 @@ pub(super) struct View<'a> {
     lead: Option<LeaderState<'a>>,
     /// See [`Rows::first_run`].
     pub first_run: Option<Stamp>,
+    /// See [`Rows::is_full`].
+    pub caches: Option<&'a Caches>,
     missing: RefCell<Vec<Bytes>>,
     looked: Cell<usize>,
     /// Keys count as ended from here on.
@@ -138,6 +141,7 @@ impl<'a> View<'a> {
             collections,
             first_run: lead.as_ref().and_then(|lead| lead.first_run),
             lead,
+            caches: None,
             missing,
             looked,
             now,
@@ -281,6 +285,10 @@ impl Rows for View<'_> {
         }
         let will = |lead: &LeaderState| lead.speculation.changes(space, prefix);
         self.history.changed(space, prefix, since) || self.lead.as_ref().is_some_and(will)
+    }
+
+    fn is_full(&self, bucket: Bucket) -> bool {
+        self.caches.is_some_and(|caches| caches.is_full(bucket))
     }
 
     fn is_awaited(&self, key: &RowKey) -> bool {

@@ -211,6 +211,14 @@ impl Store {
                     commands.into_iter().for_each(|command| replica.propose(Origin::Own, command));
                 }
             }
+            Found::CacheSlice(shard, slice) => {
+                let Some(replica) = self.replicas.get_mut(&shard) else { return false };
+                let now = replica.member.raft.shard_time(core);
+                if let Some(eviction) = replica.data.caches.found(core, *slice, now) {
+                    replica.propose(Origin::Own, Command::Kv(eviction));
+                }
+                replica.move_hands(core, &mut self.scans, false);
+            }
             Found::Snapshot { shard, to, scan, rows, last } => {
                 self.sender.send_rows(core, &mut self.scans, (shard, to), scan, rows, last);
             }
@@ -321,6 +329,7 @@ impl Store {
         for id in round {
             if let Some(replica) = self.replicas.get_quietly(id) {
                 replica.sweep(core, &mut self.scans, true);
+                replica.move_hands(core, &mut self.scans, true);
             }
             if self.replicas.get(id).is_some_and(|replica| replica.has_expired_batches(core)) {
                 self.propose(*id, Command::Log(Box::new(Write::Expire)));

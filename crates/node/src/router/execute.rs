@@ -91,6 +91,9 @@ pub(crate) fn execute(
     {
         replica.samples.note(key);
     }
+    if !replica.data.caches.is_empty() {
+        replica.touch(cx.core, &call);
+    }
     match call {
         Call::Kv(batch) if batch.writes() => replica.propose(origin, Command::Kv(batch)),
         Call::Kv(batch) if batch.is_large() => {

@@ -4,6 +4,7 @@
 mod ageing;
 mod answers;
 mod blocking;
+mod caches;
 mod catch_up;
 mod channels;
 mod collections;

@@ -240,6 +240,19 @@ impl<'a> Executor<'a> {
         self.erase(bucket, key);
     }
 
+    /// The same to make room in a cache, which has a notification of its own.
+    pub(crate) fn evict(&mut self, bucket: Bucket, key: &Key) {
+        self.delete(bucket, key);
+        if self.touched.pop().is_some() {
+            self.notify(b'e', "evicted", bucket, key);
+        }
+    }
+
+    /// See [`Rows::is_full`].
+    pub(crate) fn is_full(&self, bucket: Bucket) -> bool {
+        self.rows.is_full(bucket)
+    }
+
     /// The pages of a value that is about to go are to go too, unless `next` is the same value.
     pub(super) fn release_pages(&mut self, bucket: Bucket, at: &RowKey, next: Option<&Row>) {
         let Some(gone) = self.look(at).and_then(|row| LargeValue::of(&row)) else { return };

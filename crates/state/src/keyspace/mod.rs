@@ -10,6 +10,7 @@
 //! | Redis' globs and numbers | `glob.rs`, `number.rs` |
 
 pub mod bucket;
+pub mod cache;
 pub mod channel;
 pub mod computed;
 pub mod cursor;

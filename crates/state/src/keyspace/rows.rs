@@ -3,6 +3,7 @@
 //! The node implements [`Rows`] on its storage engine. A read never waits: a row that is not in memory
 //! is reported as missing, and the node runs the command again once it has fetched the row.
 
+use super::Bucket;
 use super::events::Events;
 use super::listing::{ListRequest, Listed};
 use crate::changes::{RowKey, Space};
@@ -73,6 +74,11 @@ pub trait Rows {
     /// How many clients of the cluster subscribe to a channel, or to a pattern that matches it.
     fn subscribers(&self, _sharded: bool, _channel: &Bytes) -> u64 {
         0
+    }
+
+    /// Whether a bucket is a cache that is over its limit and has nothing to evict.
+    fn is_full(&self, _: Bucket) -> bool {
+        false
     }
 
     /// Whether somebody waits at this leader until the row is written.

@@ -45,6 +45,15 @@ impl Op {
         }
     }
 
+    /// The bucket that must have room for the operation, as Redis' flag `denyoom` has it. A script is
+    /// checked when it first writes.
+    pub fn fills(&self, bucket: Bucket) -> Option<Bucket> {
+        match self {
+            Op::Command(args) => crate::redis::adds_data(args).then_some(bucket),
+            op => op.plainly_fills(bucket),
+        }
+    }
+
     /// Whether the operation may take more space than it frees.
     pub fn grows(&self) -> bool {
         match self {

@@ -19,6 +19,7 @@
 //! elsewhere, in the second level of the [`Index`].
 
 mod buckets;
+mod caches;
 mod delta;
 mod gaps;
 mod index;
@@ -32,6 +33,7 @@ mod replicas;
 mod sharded;
 
 pub use buckets::{BucketRecord, Members, REPLICAS_MAX};
+pub use caches::CACHE_BYTES_MIN;
 pub use delta::{Delta, FormerSpans};
 pub use gaps::GAP;
 pub use index::{
@@ -42,6 +44,7 @@ pub use replicas::{DEFAULT_REPLICAS, Replicated, Scope};
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
 
 use crate::changes::{Change, Changes, RowKey, Space};
+use crate::keyspace::cache::CacheLimit;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ClusterId, ClusterVersion, Incarnation, NodeId, ReplicaId, ShardId};
 use pack::encoded;
@@ -68,6 +71,7 @@ const TAG_GAP: u8 = 14;
 const TAG_RETIRED: u8 = 15;
 const TAG_FLUSHED_BUCKET: u8 = 16;
 const TAG_REPLICAS: u8 = 17;
+const TAG_CACHE: u8 = 18;
 
 /// Longest address or name.
 const TEXT_BYTES_MAX: usize = 1 << 10;
@@ -274,6 +278,13 @@ pub enum Command {
         /// How many; 0 for the default.
         count: u8,
     },
+    /// Sets or lifts the size limit of a cache. It needs [`ClusterVersion::V0_3`].
+    SetCache {
+        /// The number of a database, or the name or number of a bucket.
+        name: String,
+        /// The limit.
+        limit: Option<CacheLimit>,
+    },
     /// Gives the index its second level.
     CreateMeta {
         /// A Meta shard is split when it has more than so many bytes.
@@ -381,6 +392,8 @@ pub struct ClusterMap {
     pub index: Index,
     /// The numbers of replicas that were set, other than those of users' buckets.
     pub replicas: BTreeMap<Scope, u8>,
+    /// The size limits of caches, by the number of their database or bucket.
+    pub caches: BTreeMap<u16, CacheLimit>,
 }
 
 impl ClusterMap {
@@ -441,6 +454,10 @@ impl ClusterMap {
                 );
             }
             TAG_REPLICAS => _ = self.replicas.insert(Scope::decode(&mut key)?, row.u8()?),
+            TAG_CACHE => {
+                let number = crate::keyspace::row::big_endian(&mut key)? as u16;
+                self.caches.insert(number, CacheLimit::decode(&mut row)?);
+            }
             TAG_GIVEN => self.given = row.u64()?,
             tag @ TAG_INDEX..=TAG_FLUSHED_BUCKET => self.load_index_row(tag, &mut key, &mut row)?,
             seen => return Err(DecodeError::unknown("cluster record", seen)),
@@ -532,6 +549,7 @@ impl ClusterMap {
                 self.create_meta(*split_bytes, nodes, changes)
             }
             Command::SetReplicas { of, count } => self.set_replicas(of, *count, changes),
+            Command::SetCache { name, limit } => self.set_cache(name, *limit, changes),
             Command::EndFlush(flush) => {
                 self.end_flush(flush, changes);
                 Ok(())

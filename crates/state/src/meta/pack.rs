@@ -5,6 +5,7 @@ use super::{
     BucketRecord, ClusterMap, Command, Entry, FORMAT, Flush, Members, NodeRecord, Replicated,
     ShardKind, ShardRecord, ShardedRecord, SpanRecord,
 };
+use crate::keyspace::cache::CacheLimit;
 use base::codec::{DecodeError, Reader, Writer};
 use base::{Bytes, ClusterId, Incarnation, NodeId, ReplicaId, ShardId};
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ impl ClusterMap {
             self.given > 0,
             !self.zones.is_empty(),
             !self.merges.is_empty(),
-            self.has_meta_shards() || !self.replicas.is_empty(),
+            self.has_meta_shards() || !self.replicas.is_empty() || !self.caches.is_empty(),
         ];
         if more.contains(&true) {
             out.u32(self.draining.len() as u32);
@@ -66,8 +67,15 @@ impl ClusterMap {
         if more[5] {
             self.encode_index(out);
         }
-        if !self.replicas.is_empty() {
+        if !self.replicas.is_empty() || !self.caches.is_empty() {
             self.encode_replicas(out);
+        }
+        if !self.caches.is_empty() {
+            out.u32(self.caches.len() as u32);
+            for (number, limit) in &self.caches {
+                out.u16(*number);
+                limit.encode(out);
+            }
         }
     }
 
@@ -124,6 +132,11 @@ impl ClusterMap {
         }
         if r.left() > 0 {
             map.decode_replicas(r)?;
+        }
+        if r.left() > 0 {
+            for _ in 0..r.count(11)? {
+                map.caches.insert(r.u16()?, CacheLimit::decode(r)?);
+            }
         }
         Ok(map)
     }
@@ -424,6 +437,11 @@ impl Command {
                 of.encode(out);
                 out.u8(*count);
             }
+            Command::SetCache { name, limit } => {
+                out.u8(25);
+                out.blob(name.as_bytes());
+                out.option(*limit, |out, limit| limit.encode(out));
+            }
             Command::DropLogs { set } => {
                 out.u8(16);
                 out.u128(*set);
@@ -519,6 +537,9 @@ impl Command {
             22 => Command::SetReplicas { of: Replicated::decode(reader)?, count: reader.u8()? },
             23 => Command::DropLogsUpTo { set: reader.u128()?, newest: ShardId(reader.u64()?) },
             24 => Command::Finalize { level: reader.u32()? },
+            25 => {
+                Command::SetCache { name: text(reader)?, limit: reader.option(CacheLimit::decode)? }
+            }
             seen => return Err(DecodeError::unknown("cluster command", seen)),
         })
     }

@@ -223,6 +223,7 @@ impl Replicated {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keyspace::cache::{CacheLimit, Policy};
     use crate::meta::{Command, NodeRecord};
     use base::{ClusterId, Incarnation, NodeId};
     use std::collections::BTreeMap;
@@ -237,8 +238,10 @@ mod tests {
         };
         let (name, nodes) = ("_files".to_owned(), vec![vec![NodeId(1)]]);
         let set = |of, count| Command::SetReplicas { of, count };
+        let limit = CacheLimit { bytes: 1 << 30, policy: Policy::VolatileTtl };
         let commands = [
             Command::Init { cluster: ClusterId(1), nodes: vec![node], shards: Vec::new() },
+            Command::SetCache { name: "3".into(), limit: Some(limit) },
             set(Replicated::Cluster, 5),
             Command::CreateSharded { name, ordered: true, copies: 3, split_bytes: 1, nodes },
             set(Replicated::Bucket("_files".into()), 7),

@@ -392,6 +392,7 @@ impl ClusterMap {
         }
         let number = known.number;
         self.drop_gaps(number, changes);
+        self.put_cache(number, None, changes);
         self.put_sharded(ShardedRecord { name: String::new(), ..known }, changes);
         Some(number)
     }

@@ -7,6 +7,7 @@
 pub use crate::executor::quotable;
 
 use crate::executor::CommandError;
+use crate::keyspace::cache::OUT_OF_MEMORY;
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, READ_BYTES_MAX};
 use base::Refusal;
 
@@ -128,6 +129,7 @@ pub fn refusal(name: &str, refusal: &Refusal) -> CommandError {
             CommandError::of("ERR this number was used for another request of the session")
         }
         Refusal::TooCostly { seen, allowed } => too_costly(name, *seen, *allowed),
+        Refusal::Invalid(OUT_OF_MEMORY) => CommandError::of(OUT_OF_MEMORY),
         Refusal::Unsupported(text) | Refusal::Invalid(text) => format!("ERR {text}").into(),
         Refusal::Meta(refusal) => format!("ERR {}", refusal.text()).into(),
     }

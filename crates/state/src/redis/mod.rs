@@ -35,6 +35,7 @@ mod channel;
 mod cold;
 mod collection;
 pub mod errors;
+mod evict;
 mod function;
 mod geo;
 pub(crate) mod hash;
@@ -69,11 +70,12 @@ pub use as_user::as_user;
 pub use call::{Call, CommandResult};
 pub use call::{Plan, Run};
 pub(crate) use collection::FOLD;
+pub use evict::{eviction, victim};
 pub use hash::FIELD_EXPIRY_MS_MAX;
 pub(crate) use prune::PRUNE;
 pub use request::{
-    blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits, patience_ms,
-    roams, wait_line, writes,
+    adds_data, blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits,
+    patience_ms, roams, wait_line, writes,
 };
 pub(crate) use request::{dump, run};
 pub use script::time_scripts_by;

@@ -124,3 +124,9 @@ pub fn patience_ms(args: &[Bytes]) -> Option<u64> {
 pub fn grows(args: &[Bytes]) -> bool {
     table::find(as_user::split(args).1).is_some_and(|spec| spec.has(DENY_OOM))
 }
+
+/// Whether a full cache refuses a request before it runs. Scripts, locks and sessions are not stored
+/// among its keys.
+pub fn adds_data(args: &[Bytes]) -> bool {
+    table::find(as_user::split(args).1).is_some_and(super::evict::adds_data)
+}

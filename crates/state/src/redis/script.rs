@@ -13,8 +13,9 @@
 use super::args::is;
 use super::prefetch::Prefetcher;
 use super::script_keys::Scanner;
-use super::{Call, CommandResult, as_user};
+use super::{Call, CommandResult, as_user, evict};
 use crate::executor::CommandError;
+use crate::keyspace::cache::OUT_OF_MEMORY;
 use crate::keyspace::row::{Kind, Row};
 use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, READ, WRITE};
 use crate::keyspace::{Answer, Bucket, lock};
@@ -58,6 +59,7 @@ pub(super) struct World<'c, 'a, 't> {
     scanner: Scanner,
     /// The first error that told the script of a limit on what it reads or copies.
     exhaustion: Option<Answer>,
+    has_written: bool,
 }
 
 impl<'c, 'a, 't> World<'c, 'a, 't> {
@@ -65,7 +67,7 @@ impl<'c, 'a, 't> World<'c, 'a, 't> {
     pub(super) fn of(on: &'c mut Call<'a, 't>) -> World<'c, 'a, 't> {
         on.executor.is_exhausted = false;
         let (prefetcher, scanner) = Default::default();
-        World { on, blind: 0, prefetcher, scanner, exhaustion: None }
+        World { on, blind: 0, prefetcher, scanner, exhaustion: None, has_written: false }
     }
 }
 
@@ -104,6 +106,14 @@ impl Host for World<'_, '_, '_> {
         }
         if let Some(Err(denied)) = self.on.user.as_ref().map(|user| user.may(spec, args, bucket)) {
             return refused(as_user::denied(&denied));
+        }
+        // As in Redis, a script that has written may go on, since it could not be undone.
+        if !self.has_written && spec.has(WRITE) {
+            if !mode.allow_oom && evict::adds_data(spec) && self.on.executor.is_full(self.on.bucket)
+            {
+                return refused(OUT_OF_MEMORY);
+            }
+            self.has_written = true;
         }
         if let Some(undeclared) = &mut self.on.executor.undeclared
             && spec.has(READ)

@@ -297,11 +297,12 @@ pub static COMMANDS: &[Spec<Run>] = &[
 
 /// Commands that gateways and leaders send. They are not among [`COMMANDS`], so clients cannot.
 #[rustfmt::skip]
-static INTERNAL: [Spec<Run>; 4] = [
+static INTERNAL: [Spec<Run>; 5] = [
     row(Underpin, session::OPEN, 3, WRITE | DENY_OOM | NO_SCRIPT, NO_KEYS, "", Data(session::open), ""),
     row(Hashes, hash::PURGE, 4, WRITE | NO_SCRIPT, KEY, "", Data(hash::purge), ""),
     row(Generic, collection::FOLD, 2, WRITE | NO_SCRIPT, NO_KEYS, "", Data(collection::fold), ""),
     row(Generic, super::PRUNE, -2, WRITE | NO_SCRIPT, NO_KEYS, "", Data(super::prune::prune), ""),
+    row(Generic, super::evict::EVICT, 3, WRITE | NO_SCRIPT, KEY, "", Data(super::evict::evict), ""),
 ];
 
 /// The command of that name, in letters of any case.

@@ -97,7 +97,7 @@ impl Rules {
             }
             "flushdb" => key(here && self.covers(WRITE, b""), b"*"),
             "flushall" => key(everywhere && self.covers(WRITE, b""), b"*"),
-            "underpin.bucket" if is(arg(1), "list") => Ok(()),
+            "underpin.bucket" if is(arg(1), "list") || is(arg(1), "limits") => Ok(()),
             "underpin.bucket" if is(arg(1), "held") => begun(b""),
             "underpin.bucket" if is(arg(1), "create") => key(self.holds_in(arg(2)), arg(2)),
             "underpin.bucket" => {

@@ -1,6 +1,6 @@
 //! Named buckets: SELECT by name, UNDERPIN.BUCKET and UNDERPIN.QUORUM.
 
-use super::shards;
+use super::{caches, shards};
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{CommandError, SYNTAX};
@@ -52,7 +52,7 @@ fn copies(text: &[u8], least: u8) -> Result<u8, CommandError> {
 }
 
 /// UNDERPIN.BUCKET CREATE name [COPIES n] [READ n] [WRITE n] [PAXOS] | DROP name | LIST | HELD
-/// | COPIES name n|DEFAULT
+/// | COPIES name n|DEFAULT | LIMIT name size [policy] | LIMITS
 ///
 /// With SHARDS or ORDERED, see [`shards::create`].
 /// HELD answers how many copies this node has of keys of the bucket that is selected.
@@ -69,6 +69,10 @@ pub fn bucket(context: &Context, args: &[Bytes]) -> Plan {
         }
         [word, name, count] if is(word, "copies") && !name.starts_with(b"_") => {
             shards::set_replicas(Replicated::Bucket(text(name)?), count)
+        }
+        [word] if is(word, "limits") => caches::limits(),
+        [word, name, size, policy @ ..] if is(word, "limit") && policy.len() < 2 => {
+            caches::limit(text(name)?, size, policy.first())
         }
         [word, name] if is(word, "drop") => {
             let command = Command::DropBucket { name: text(name)? };

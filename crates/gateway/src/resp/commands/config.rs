@@ -2,7 +2,7 @@
 //! set anyway.
 //!
 //! A changed setting applies to this node until it stops. A setting that would make a false
-//! promise, such as evicting keys or not writing the log, is refused with the reason.
+//! promise, such as one limit for all databases or not writing the log, is refused with the reason.
 
 use crate::resp::conn::subscriber;
 use crate::resp::reply::answer::write_status;
@@ -252,7 +252,8 @@ fn change(
     }
     Ok(Err(match &name[..] {
         "maxmemory" | "maxmemory-policy" => {
-            "keys are never evicted here, so this setting cannot be changed".to_owned()
+            "each database has its own limit here; use UNDERPIN.BUCKET LIMIT db size policy"
+                .to_owned()
         }
         "appendonly" => "every write is always synced to disk here".to_owned(),
         _ => "can't set immutable config; change it in the node's configuration and restart"
@@ -286,7 +287,7 @@ fn read(value: &Bytes, form: Form) -> Result<String, String> {
 }
 
 /// Bytes, as Redis reads them: `100mb`, `1k`.
-fn memory(text: &str) -> Option<u64> {
+pub fn memory(text: &str) -> Option<u64> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let unit: u64 = match &text[digits..].to_ascii_lowercase()[..] {
         "" | "b" => 1,

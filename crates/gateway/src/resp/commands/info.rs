@@ -9,6 +9,7 @@ use crate::resp::server::shared::Server;
 use crate::resp::surroundings::KeyCount;
 use api::Status;
 use base::Bytes;
+use state::kv::Bucket;
 
 type Section = (&'static str, fn(&Status, &Server, &mut Vec<u8>));
 
@@ -37,7 +38,7 @@ pub fn sections(args: &[Bytes]) -> Vec<&'static str> {
 }
 
 /// The text of those sections.
-pub fn text(wanted: &[&str], status: &Status, server: &Server) -> Vec<u8> {
+pub fn text(wanted: &[&str], selected: Bucket, status: &Status, server: &Server) -> Vec<u8> {
     let mut text = Vec::new();
     for (name, write) in SECTIONS.iter().filter(|(name, _)| wanted.contains(name)) {
         if !text.is_empty() {
@@ -45,6 +46,9 @@ pub fn text(wanted: &[&str], status: &Status, server: &Server) -> Vec<u8> {
         }
         line(&mut text, format_args!("# {name}"));
         write(status, server, &mut text);
+        if *name == "Memory" {
+            limit(status, selected, &mut text);
+        }
     }
     text
 }
@@ -104,10 +108,16 @@ fn memory(status: &Status, _: &Server, text: &mut Vec<u8>) {
         line(text, format_args!("{name}:{used}"));
         line(text, format_args!("{name}_human:{}", human(used)));
     }
-    line(text, format_args!("maxmemory:0"));
-    line(text, format_args!("maxmemory_human:0B"));
-    line(text, format_args!("maxmemory_policy:noeviction"));
     line(text, format_args!("mem_fragmentation_ratio:1.00"));
+}
+
+/// The limit of the selected database. Job queues look here to see whether their keys are safe.
+fn limit(status: &Status, selected: Bucket, text: &mut Vec<u8>) {
+    let limit = status.caches.iter().find(|cache| cache.bucket == selected).map(|it| it.limit);
+    let (bytes, policy) = limit.map_or((0, "noeviction"), |it| (it.bytes, it.policy.name()));
+    line(text, format_args!("maxmemory:{bytes}"));
+    line(text, format_args!("maxmemory_human:{}", human(bytes)));
+    line(text, format_args!("maxmemory_policy:{policy}"));
 }
 
 /// What was answered is on the disks, so nothing is ever left to be saved.
@@ -139,7 +149,7 @@ fn stats(status: &Status, server: &Server, text: &mut Vec<u8>) {
     line(text, format_args!("keyspace_hits:{}", stats.hits));
     line(text, format_args!("keyspace_misses:{}", stats.misses));
     line(text, format_args!("expired_keys:{}", status.expired_keys));
-    line(text, format_args!("evicted_keys:0"));
+    line(text, format_args!("evicted_keys:{}", status.evicted_keys));
     line(text, format_args!("evicted_clients:{}", stats.evicted));
     line(text, format_args!("sync_full:0"));
     line(text, format_args!("latest_fork_usec:0"));
@@ -208,6 +218,11 @@ fn underpin(status: &Status, _: &Server, text: &mut Vec<u8>) {
     for node in &status.nodes {
         let (id, live) = (node.node.0, u8::from(node.live));
         line(text, format_args!("node{id}:address={},live={live}", node.address));
+    }
+    for cache in &status.caches {
+        let (name, bytes, policy) = (&cache.name, cache.limit.bytes, cache.limit.policy.name());
+        let used = cache.used_bytes;
+        line(text, format_args!("cache_{name}:maxmemory={bytes},policy={policy},used={used}"));
     }
     for shard in &status.shards {
         let leader = shard.leader.map_or(0, |leader| leader.0);

@@ -8,6 +8,7 @@
 pub mod acl;
 pub mod admin;
 pub mod buckets;
+pub mod caches;
 pub mod client;
 pub mod cluster;
 pub mod command;

@@ -7,11 +7,12 @@ use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::status::StatusFormat;
 use api::Call;
 use base::{Bytes, NodeId, ShardId};
+use state::kv::Bucket;
 use state::redis::args::{integer, is, natural};
 
 /// INFO [section ...]
-pub fn info(args: &[Bytes]) -> Plan {
-    Ok((Call::Status, Format::Status(StatusFormat::Info(info::sections(&args[1..])))))
+pub fn info(selected: Bucket, args: &[Bytes]) -> Plan {
+    Ok((Call::Status, Format::Status(StatusFormat::Info(info::sections(&args[1..]), selected))))
 }
 
 /// MEMORY STATS

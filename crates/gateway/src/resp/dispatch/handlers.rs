@@ -153,7 +153,7 @@ pub fn call(
         C::Shard => shards::shard(context, args),
         C::SnapshotAllBuckets => snapshot::all_buckets(args),
         C::SnapshotOneBucket => snapshot::one_bucket(context, args),
-        C::Info => status::info(args),
+        C::Info => status::info(context.db, args),
         C::Status => status::status(args),
         C::StatusMemory => status::memory(),
         C::Transfer => status::transfer(args),

@@ -160,7 +160,10 @@ pub fn reply_ok(conn: &mut Conn, server: &mut Server, spec: &'static Spec, text:
 /// Writes the replies at the front of the queue whose answers have arrived.
 pub fn write_answered(conn: &mut Conn, server: &mut Server) {
     conn.write_answered(server.options.output_bytes_max, |slot, output| {
-        let rest = slot.write(|sections, status| info::text(sections, status, server), output);
+        let rest = slot.write(
+            |sections, selected, status| info::text(sections, selected, status, server),
+            output,
+        );
         server.stats.count_errors(output);
         rest
     });

@@ -96,7 +96,7 @@ pub fn write(
     format: Format,
     reply: Reply,
     spec: &Spec,
-    info: impl FnOnce(&[&str], &Status) -> Vec<u8>,
+    info: impl FnOnce(&[&str], Bucket, &Status) -> Vec<u8>,
     out: &mut Out,
 ) {
     match (format, reply) {

@@ -2,13 +2,16 @@
 
 use api::{NodeStatus, ShardStatus, Status};
 use base::{Index, NodeId, ReplicaId};
+use state::kv::Bucket;
 use wire::resp::Out;
 
 /// What of a node's status a command shows.
 #[derive(Debug)]
 pub enum StatusFormat {
-    /// Sections of INFO.
-    Info(Vec<&'static str>),
+    /// Sections of INFO, for a connection that has selected this bucket.
+    Info(Vec<&'static str>, Bucket),
+    /// The limits of the caches.
+    Caches,
     /// Everything, as a map.
     Map,
     /// Everything, as JSON.
@@ -26,12 +29,24 @@ impl StatusFormat {
     pub fn write(
         &self,
         status: &Status,
-        info: impl FnOnce(&[&str], &Status) -> Vec<u8>,
+        info: impl FnOnce(&[&str], Bucket, &Status) -> Vec<u8>,
         out: &mut Out,
     ) {
         match self {
-            StatusFormat::Info(sections) => {
-                out.verbatim(&info(sections, status));
+            StatusFormat::Info(sections, selected) => {
+                out.verbatim(&info(sections, *selected, status))
+            }
+            StatusFormat::Caches => {
+                out.array(status.caches.len());
+                for cache in &status.caches {
+                    out.map(3);
+                    out.bulk(b"name");
+                    out.bulk(cache.name.as_bytes());
+                    out.bulk(b"maxmemory");
+                    out.integer(cache.limit.bytes as i64);
+                    out.bulk(b"maxmemory-policy");
+                    out.bulk(cache.limit.policy.name().as_bytes());
+                }
             }
             StatusFormat::Map => tree(status).write(out),
             StatusFormat::Json => out.bulk(tree(status).json().as_bytes()),

@@ -64,7 +64,7 @@ pub const ROWS: &[Spec] = &[
     row(Connection, "client|kill", -3, ADMIN | QUIET | CONNECTION, NO_KEYS, "2.4.0", Local(L::ClientKill), "Closes connections of this node."),
     row(Connection, "client|list", -2, ADMIN | QUIET | CONNECTION, NO_KEYS, "2.4.0", Local(L::ClientList), "Lists the connections of this node."),
     row(Connection, "client|no-evict", 3, ADMIN | QUIET | CONNECTION, NO_KEYS, "7.0.0", Local(L::ClientNoEvict), "Accepted; no connection is closed to save memory."),
-    row(Connection, "client|no-touch", 3, QUIET | CONNECTION, NO_KEYS, "7.2.0", Local(L::AcceptSwitch), "Accepted; access times are not recorded."),
+    row(Connection, "client|no-touch", 3, QUIET | CONNECTION, NO_KEYS, "7.2.0", Local(L::AcceptSwitch), "Accepted; reads in a cache still count as uses."),
     row(Connection, "client|pause", -3, OPERATES | ANYTIME | CONNECTION, NO_KEYS, "3.0.0", Local(L::Pause), "Pauses this node's clients."),
     row(Connection, "client|reply", 3, QUIET | CONNECTION, NO_KEYS, "3.2.0", Local(L::ClientReply), "Which requests get a reply."),
     row(Connection, "client|setinfo", 4, QUIET | CONNECTION, NO_KEYS, "7.2.0", Local(L::ClientSetinfo), "Names the client's library."),

@@ -19,6 +19,7 @@ mod range;
 mod value;
 mod views;
 
+use super::eviction::Slice;
 use super::sweeper::{Search, SearchKind};
 use crate::core::descriptor::{Descriptor, engine_key};
 use crate::core::effect::Fetch;
@@ -134,6 +135,7 @@ enum Purpose {
         to: ReplicaId,
     },
     List(ShardId, Box<Listing>),
+    CacheSlice(ShardId, Box<Slice>),
     /// Looks for keys that have expired since the last applied entry; set if there is one.
     Expired(Box<Postponed>, bool),
 }
@@ -176,6 +178,8 @@ pub(crate) enum Found {
     Expired(Box<Postponed>, bool),
     /// The keys that a sweeper has searched for.
     Sweep { shard: ShardId, kind: SearchKind, found: Vec<Bytes> },
+    /// The rows that the hand of a cache has passed.
+    CacheSlice(ShardId, Box<Slice>),
     /// Rows of a snapshot; the scan pauses until [`Scans::resume`]. The last has `last` set.
     Snapshot {
         shard: ShardId,
@@ -396,6 +400,19 @@ impl Scans {
         let Search { kind, spans, rows_max } = search;
         let purpose = Purpose::Sweep { shard: descriptor.shard, kind, rows_max, found: Vec::new() };
         self.start(core.engine.open_view(), placed(descriptor, spans), purpose);
+    }
+
+    /// Reads the next slice of a cache, which begins where `rows` do.
+    pub fn slice_cache(
+        &mut self,
+        core: &mut Core,
+        descriptor: &Descriptor,
+        slice: Slice,
+        rows: KeyRange,
+    ) {
+        let left = placed(descriptor, vec![(row::space(slice.bucket), rows)]);
+        let purpose = Purpose::CacheSlice(descriptor.shard, Box::new(slice));
+        self.start(core.engine.open_view(), left, purpose);
     }
 
     /// Reads a replica's rows for a snapshot, as of what is applied now.
@@ -649,6 +666,11 @@ impl Scan {
                     self.left.clear();
                 }
             }
+            Purpose::CacheSlice(_, slice) => {
+                if slice.feed(rows, self.left.front().map(|(.., rest)| &rest.start)) {
+                    self.left.clear();
+                }
+            }
             Purpose::Expired(_, has_expired) => {
                 if rows.into_iter().next().is_some() {
                     *has_expired = true;
@@ -755,6 +777,7 @@ impl Purpose {
                 out.push(Found::Load { shard, scan: id, machine: Box::new(machine) });
             }
             Purpose::List(shard, listing) => out.push(Found::List(shard, listing)),
+            Purpose::CacheSlice(shard, slice) => out.push(Found::CacheSlice(shard, slice)),
             Purpose::Expired(scan, has_expired) => out.push(Found::Expired(scan, has_expired)),
             Purpose::Sweep { shard, kind, found, .. } => {
                 out.push(Found::Sweep { shard, kind, found })

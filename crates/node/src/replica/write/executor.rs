@@ -142,7 +142,8 @@ fn run(
     command: &Command,
 ) -> Result<Executed, Vec<Bytes>> {
     let recent = (&data.history, &data.fetches.listings);
-    let view = View::new(&data.descriptor, recent, (engine, collections), Some(lead)).at(stamp);
+    let mut view = View::new(&data.descriptor, recent, (engine, collections), Some(lead)).at(stamp);
+    view.caches = Some(&data.caches);
     let mut changes = Changes::new();
     let reply = data.machine.apply(stamp, command, &view, &mut changes);
     let logged = match command.is_computed() {

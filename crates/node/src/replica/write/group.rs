@@ -11,6 +11,7 @@
 //! The result is that of running them one by one, except for those who must see every step. A command
 //! therefore runs alone if a client is blocked on its key, or if keyspace notifications are enabled.
 
+use super::evict;
 use super::executor::{Drafting, Executed};
 use super::queue::{Halt, Queue};
 use crate::core::{Core, Origin};
@@ -83,6 +84,8 @@ pub(super) fn take_group(cx: &Context, on: &mut Drafting) -> Option<Group> {
         bytes += next.command.bytes_about();
         Group::joins(next)
             && is_free(cx.core, on.queue, next)
+            && (cx.data.caches.is_empty()
+                || !evict::must_wait(cx.data, next) && !evict::is_refused(cx.data, next))
             && bytes <= options.entry_bytes_max.min(options.entry_whole_bytes_max)
     };
     let count = on.queue.ready.iter().take(room.min(GROUP_MAX)).take_while(fits).count();

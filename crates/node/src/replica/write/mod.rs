@@ -8,11 +8,13 @@
 //! | `queue`, `deferred`, `fenced` | the commands that are not in the log yet |
 //! | `draft`, `upload` | the next entry, and one that is logged in parts |
 //! | `executor`, `compute`, `group`, `sweep` | commands that the leader executes before it logs their changes |
+//! | `evict` | writes to caches that are full, and the keys that an eviction must spare |
 //! | `in_flight` | the proposed entries, until their clients are answered |
 
 mod compute;
 mod deferred;
 pub mod draft;
+mod evict;
 mod executor;
 mod fenced;
 mod group;
@@ -93,6 +95,9 @@ impl Writer {
             _ if data.loading.is_some() && data.machine.ledger().is_some() => true,
             None => false,
             Some(Halt::Rows) => true,
+            Some(Halt::Eviction) => {
+                self.queue.ready.front().is_some_and(|next| evict::must_wait(data, next))
+            }
             Some(Halt::Applied(index)) => data.applied() < index,
         }
     }
@@ -304,9 +309,13 @@ fn fill(cx: &mut Context, on: &mut Drafting) {
             group::compute_group(cx, on, group);
             continue;
         }
-        let next = on.queue.ready.pop_front().expect("just seen");
-        if on.queue.fenced.contains(next.origin) {
+        let mut next = on.queue.ready.pop_front().expect("just seen");
+        if on.queue.fenced.contains(next.origin) || !evict::spare(cx, on, &mut next) {
             continue;
+        }
+        if !cx.data.caches.is_empty() {
+            let Some(admitted) = evict::admit(cx, on, next) else { continue };
+            next = admitted;
         }
         let Some(next) = on.queue.deferred.line_up(cx.core.me, next) else { continue };
         let participant = &mut on.queue.participant;

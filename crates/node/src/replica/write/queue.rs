@@ -45,6 +45,8 @@ pub(in crate::replica) struct Queue {
 pub(in crate::replica) enum Halt {
     /// Rows that were asked of the tables.
     Rows,
+    /// The hand of the cache that it writes to.
+    Eviction,
     /// This entry: the last that an earlier leader left, or a batch of many keys.
     Applied(Index),
 }

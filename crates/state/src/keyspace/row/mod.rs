@@ -228,6 +228,11 @@ pub fn value_id_of_key(at: &RowKey, row: &Bytes) -> Option<ValueId> {
     LargeValue::of(&row).map(|large| large.value_id)
 }
 
+/// How many pages the value in a key's row has had. It is 0 if all of the value is in that row.
+pub fn pages_made(row: &Bytes) -> u32 {
+    Row::decode(row.clone()).ok().as_ref().and_then(LargeValue::of).map_or(0, |large| large.next)
+}
+
 /// The key whose row lies at a place of its bucket's space, if that is where keys lie.
 pub fn key_in(place: &[u8]) -> Option<&[u8]> {
     place.strip_prefix(&[TAG_KEY])?.get(8..)
