@@ -2,12 +2,8 @@
 
 use std::path::PathBuf;
 
-/// So many percent more than what is kept are a failure: a mistake rather than a price. What a feature
-/// costs is for its author to see and to decide on.
-const STEP_PERCENT: u64 = 30;
-
-/// Less than this is no change. Another processor lets the C library choose another way to copy bytes,
-/// which is a small part of all instructions.
+/// More than this is a failure, and less is no change. Another processor lets the C library choose
+/// another way to copy bytes, which is a small part of all instructions.
 const SLACK_PERCENT: u64 = 5;
 
 fn path() -> PathBuf {
@@ -40,7 +36,7 @@ pub fn write(counts: &[(String, u64)]) -> Result<(), String> {
     std::fs::write(path(), text).map_err(|error| format!("{}: {error}", path().display()))
 }
 
-/// What to say of each count, and whether none went up by a whole step.
+/// What to say of each count, and whether none went up.
 pub fn compare(kept: &[(String, u64)], counts: &[(String, u64)]) -> (Vec<String>, bool) {
     let mut holds = true;
     let say = |(case, count): &(String, u64)| {
@@ -49,12 +45,10 @@ pub fn compare(kept: &[(String, u64)], counts: &[(String, u64)]) -> (Vec<String>
             return format!("{case}: no count is kept; cargo xtask counts --keep");
         };
         let change = (*count as f64 / *kept as f64 - 1.0) * 100.0;
-        let more_by = |percent: u64| count * 100 > kept * (100 + percent);
-        holds &= !more_by(STEP_PERCENT);
-        let verdict = if more_by(STEP_PERCENT) {
-            "MUCH MORE than before: look at it with --functions 30; if it must be, --keep it"
-        } else if more_by(SLACK_PERCENT) {
-            "more than before: --keep it if it is worth that"
+        let is_more = count * 100 > kept * (100 + SLACK_PERCENT);
+        holds &= !is_more;
+        let verdict = if is_more {
+            "MORE than before: look at it with --functions 30; if it must be, --keep it"
         } else if count * (100 + SLACK_PERCENT) < kept * 100 {
             "less than before: --keep it, so that it stays so"
         } else {
@@ -71,14 +65,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_large_step_up_is_a_failure() {
+    fn more_than_five_percent_up_is_a_failure() {
         let of = |count| vec![("set".to_owned(), count)];
-        for (count, holds, word) in [
-            (1_310, false, "MUCH"),
-            (1_060, true, "more"),
-            (1_020, true, "as"),
-            (900, true, "less"),
-        ] {
+        for (count, holds, word) in
+            [(1_060, false, "MORE"), (1_050, true, "as"), (900, true, "less")]
+        {
             let (said, held) = compare(&of(1_000), &of(count));
             assert_eq!(held, holds, "{count}");
             assert!(said[0].contains(word), "{}", said[0]);

@@ -37,9 +37,10 @@ const fn case(name: &'static str, words: &'static str, pipeline: usize) -> Case 
 }
 
 /// All cases: 64 connections, values of 100 bytes.
-pub const CASES: [Case; 11] = [
+pub const CASES: [Case; 12] = [
     case("set", SET, 1),
     case("set-16", SET, 16),
+    case("setex-16", "SET key:# VALUE EX 3600", 16),
     case("get", "GET key:#", 1),
     case("get-16", "GET key:#", 16),
     case("incr-16", "INCR counter:#", 16),

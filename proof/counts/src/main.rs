@@ -21,7 +21,7 @@ const HELP: &str = "\
 cargo xtask counts [OPTIONS]
 
 Instructions and allocations for each request on its way through three nodes, beside those that are kept in
-proof/counts/kept.tsv. More than 30 % above them is a failure. Needs valgrind.
+proof/counts/kept.tsv. More than 5 % above them is a failure. Needs valgrind.
 
   --case NAME       only this one; a wrong name lists all. Those with -16 use pipelines of 16
   --functions N     for each case the N functions that take most by themselves

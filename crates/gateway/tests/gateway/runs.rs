@@ -31,11 +31,13 @@ fn replies(mut host: Host) -> String {
 }
 
 #[test]
-fn small_reads_share_a_request() {
+fn small_reads_or_writes_share_a_request() {
     for (commands, expected) in [
         ("GET a; HGET h f; TTL a; GET a", &[4][..]),
         (&["GET a"; 20].join("; "), &[16, 4]),
-        ("SET a 1; SET b 1; INCR c", &[1, 1, 1]),
+        ("SET a 1; SETEX b 9 1; INCR c; DEL a; DEL b; EXPIRE c 9; EXPIRE d 9", &[3, 2, 2]),
+        ("SET a 1; SET b 1; SET a 2; SET c 1", &[2, 2]),
+        ("SET a 1; RPUSH q x; RPUSH q y; SET b 1", &[1, 1, 1, 1]),
         ("GET a; SELECT 1; GET a; GET b", &[1, 2]),
         ("GET a; LRANGE l 0 -1; GET b", &[1, 1, 1]),
         (&format!("GET a; GET {}; GET c", "x".repeat(3_000)), &[1, 1, 1]),
@@ -55,6 +57,16 @@ fn an_error_concerns_only_its_own_command() {
     assert_eq!(lengths(&host), [3, 2]);
     let error = "-WRONGTYPE Operation against a key holding the wrong kind of value";
     assert_eq!(replies(host), format!("+OK|:1|$1|x|{error}|$1|y|+PONG|{error}|$-1|"));
+}
+
+#[test]
+fn a_write_of_a_run_fails_alone() {
+    let mut host = sent("SET text x");
+    host.work();
+    host.send(CONN, b"SET a 1\r\nINCR text\r\nSETNX b 2\r\nINCR c\r\nMGET a b c text\r\n");
+    assert_eq!(lengths(&host)[0], 4);
+    let error = "-ERR value is not an integer or out of range";
+    assert_eq!(replies(host), format!("+OK|+OK|{error}|:1|:1|*4|$1|1|$1|2|$1|1|$1|x|"));
 }
 
 #[test]

@@ -87,13 +87,14 @@ fn executor_for<'a>(
     rows: &'a dyn Rows,
     changes: &'a mut Changes,
 ) -> Executor<'a> {
-    let has_one_step = match &batch.ops[..] {
+    let is_independent = match &batch.ops[..] {
         [(_, Op::Delete(keys))] => keys.len() < 2,
-        ops => ops.len() < 2,
+        // Such as a pipeline's run of `SET`s. A notification looks at the row that is replaced.
+        ops => ops.len() < 2 || !rows.events().any() && ops.iter().all(|(_, op)| op.blind()),
     };
     let mode = match () {
         () if batch.computed() => Mode::Computed,
-        () if !has_one_step && batch.writes() => Mode::ReadsOwnWrites,
+        () if !is_independent && batch.writes() => Mode::ReadsOwnWrites,
         () => Mode::Direct,
     };
     Executor::new((stamp, now), batch, mode, redis::run, rows, changes)

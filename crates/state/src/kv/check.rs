@@ -128,7 +128,7 @@ pub fn keys(batch: &Batch) -> impl Iterator<Item = (Bucket, &Key)> {
 
 impl Op {
     /// Whether neither the answer nor the changes depend on any row.
-    fn blind(&self) -> bool {
+    pub(super) fn blind(&self) -> bool {
         match self {
             Op::Set { expiry, when, old, .. } => {
                 *when == When::Always && *expiry != Expiry::Keep && !old

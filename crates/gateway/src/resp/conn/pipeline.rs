@@ -47,8 +47,8 @@ pub struct Pipeline {
     /// Requests without an answer.
     pub(super) waiting: usize,
     pub seq_next: u64,
-    /// The number of the last request, if more reads may join it.
-    pub run: Option<u64>,
+    /// The number and the kind of the last request, if more commands may join it.
+    pub run: Option<(u64, runs::Kind)>,
     pub(super) bytes_in_flight: usize,
     /// Requests without an answer that look at rows, and those that have a place in the log.
     reads_waiting: usize,
@@ -110,7 +110,7 @@ impl Pipeline {
     }
 
     /// Whether no write is in flight and recent answers were small, so that reads may form a run.
-    pub fn allows_runs(&self) -> bool {
+    pub fn allows_runs_of_reads(&self) -> bool {
         self.logged_waiting == 0 && self.answer_bytes < runs::ANSWER_BYTES_MAX
     }
 

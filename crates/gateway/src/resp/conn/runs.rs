@@ -1,20 +1,22 @@
-//! Runs: consecutive reads of a pipeline that go to the node as one request.
+//! Runs: consecutive reads or writes of a pipeline that go to the node as one request.
 //!
 //! The node routes, tracks and answers a request at about the cost of executing a `GET`. A run pays
-//! that once, with one lease check, and one message if it is forwarded.
+//! that once, with one lease check or one command in the log, and one message if it is forwarded.
 //!
 //! ```text
-//! GET a | GET b | HGET c f | SET a 1 | SET b 2
-//! \______________________/   \_____/   \_____/    three requests
+//! GET a | GET b | HGET c f | SET a 1 | INCR b | DEL c | DEL d | LPUSH q x
+//! \______________________/   \______________/   \___________/   \_______/    four requests
 //! ```
 //!
-//! Writes form no runs, because clients could tell: each write has a version of its own, and a
-//! blocked client is served between two pushes. The leader batches and groups writes instead. Only
-//! the sixteen databases have runs, because the gateway does not know the shards of other buckets.
+//! Each command still succeeds or fails alone. A full disk or a full cache refuses a whole request, so
+//! the writes of a run are all of one [`Kind`]. They share a version, so they are of different keys.
+//! Commands on collections and scripts form no runs: the leader groups them, and serves a blocked client
+//! between two pushes. Only the sixteen databases have runs, because the gateway does not know the shards
+//! of other buckets.
 
 use crate::resp::table::Spec;
 use api::{Call, FromConn, Reply};
-use base::{ConnId, Failure};
+use base::{ConnId, Failure, Key};
 use state::keyspace::spec::{FAST, READ};
 use state::kv::{BUCKETS, Batch, Op, Outcome};
 
@@ -25,15 +27,45 @@ const COMMAND_BYTES_MAX: usize = 1 << 10;
 /// Reads form runs only while a connection's recent answers are smaller than this.
 pub const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// Whether a command of `bytes`, which has become this batch, is a small read of one key.
-pub fn may_join(spec: &Spec, batch: &Batch, bytes: usize) -> bool {
+/// What all commands of a run do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Read,
+    /// They add data, which a full cache and a full disk refuse.
+    Store,
+    /// They change TTLs, which only a full disk refuses.
+    Expire,
+    Delete,
+}
+
+/// The kind of run that a command of `bytes`, which has become this batch, may be part of.
+pub fn kind(spec: &Spec, batch: &Batch, bytes: usize) -> Option<Kind> {
     match &batch.ops[..] {
-        [(bucket, _)] if bucket.0 >= BUCKETS || bytes > COMMAND_BYTES_MAX => false,
-        [(_, Op::Get(_))] => true,
+        [(bucket, _)] if bucket.0 >= BUCKETS || bytes > COMMAND_BYTES_MAX => None,
+        [(_, Op::Get(_))] => Some(Kind::Read),
+        [(_, Op::Set { old: false, .. } | Op::Add(..) | Op::AddDecimal(..))] => Some(Kind::Store),
+        [(_, Op::Expire(..))] => Some(Kind::Expire),
+        [(_, Op::Delete(keys))] if keys.len() == 1 => Some(Kind::Delete),
         _ => {
             let is_fast = spec.has(READ) && spec.has(FAST) && batch.cost() <= 2;
-            is_fast && !batch.writes() && !batch.draws()
+            (is_fast && !batch.writes() && !batch.draws()).then_some(Kind::Read)
         }
+    }
+}
+
+/// Whether a run of writes has the key of the write in `next` already.
+pub fn repeats_key(run: &Batch, next: &Batch) -> bool {
+    let key = next.ops.first().and_then(|(_, op)| written_key(op));
+    key.is_some() && run.ops.iter().any(|(_, op)| written_key(op) == key)
+}
+
+fn written_key(op: &Op) -> Option<&Key> {
+    match op {
+        Op::Set { key, .. } | Op::Add(key, _) | Op::AddDecimal(key, _) | Op::Expire(key, ..) => {
+            Some(key)
+        }
+        Op::Delete(keys) => keys.first(),
+        _ => None,
     }
 }
 

@@ -31,22 +31,26 @@ pub fn send_op(
     let Context { now, db, spec } = *context;
     let (mut batch, seq) = (Batch::one(db, op), conn.pipeline.seq_next);
     let is_probe = conn.watch.missing.probe(seq, &mut batch);
-    let may_join = !is_probe
-        && conn.pipeline.allows_runs()
-        && conn.tracking.is_none()
-        && !may_trace(conn, server)
-        && runs::may_join(spec, &batch, cost);
-    if let Some(first) = conn.pipeline.run.filter(|_| may_join)
+    let is_plain = !is_probe && conn.tracking.is_none() && !may_trace(conn, server);
+    let kind = runs::kind(spec, &batch, cost).filter(|kind| match kind {
+        _ if !is_plain => false,
+        runs::Kind::Read => conn.pipeline.allows_runs_of_reads(),
+        // The node would refuse the whole run for one value that is too large.
+        _ => cost <= server.options.value_bytes_max,
+    });
+    if let Some((first, kind)) = conn.pipeline.run.filter(|(_, of_run)| Some(*of_run) == kind)
         && let Some(open) = runs::open_batch(out, (conn.id, first), seq)
+        && !runs::repeats_key(open, &batch)
         && let Some(at) = conn.pipeline.slot_of(first)
     {
         open.ops.append(&mut batch.ops);
         conn.pipeline.slots[at].joined += 1;
         server.joined += 1;
-        conn.pipeline.await_answer(spec, conn.state.resp3, cost, Order::Reads, Format::Kv(shape));
+        let order = if kind == runs::Kind::Read { Order::Reads } else { Order::Logged };
+        conn.pipeline.await_answer(spec, conn.state.resp3, cost, order, Format::Kv(shape));
         return seq;
     }
-    conn.pipeline.run = may_join.then_some(seq);
+    conn.pipeline.run = kind.map(|kind| (seq, kind));
     send(conn, server, now, spec, Call::Kv(batch), Format::Kv(shape), cost, out)
 }
 
