@@ -46,6 +46,7 @@ mod levels;
 mod lock_servers;
 mod locks;
 mod locks_elsewhere;
+mod long_lists;
 mod machines;
 mod many_keys;
 mod mapreduce;

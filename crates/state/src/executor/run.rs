@@ -9,7 +9,7 @@ use super::collection::OpenCollections;
 use super::fold::FOLDS_MAX;
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::keyspace::events::{self, Events};
-use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX};
+use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, SEARCH_BYTES_MAX};
 use crate::keyspace::listing::{ListRequest, Listed};
 use crate::keyspace::lock::{self, Lock};
 use crate::keyspace::row::trailer::Trailer;
@@ -287,6 +287,11 @@ impl<'a> Executor<'a> {
     /// A command begins: it may read as much as any other.
     pub(crate) fn renew(&mut self) {
         self.page_bytes_left = APPLY_BYTES_MAX;
+    }
+
+    /// The command searches a list, for which it may read more.
+    pub(crate) fn allow_search(&mut self) {
+        self.page_bytes_left = SEARCH_BYTES_MAX;
     }
 
     /// Whether the command may read a page of so many bytes, which then count.

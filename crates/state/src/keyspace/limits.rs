@@ -11,6 +11,10 @@ pub const APPLY_BYTES_MAX: usize = 64 << 20;
 /// Most bytes of values that one batch of reads may answer. They are not copied for that.
 pub const READ_BYTES_MAX: usize = 128 << 20;
 
+/// Most bytes of a list that one command may search for an element, which copies none of them. The shard
+/// does nothing else meanwhile, and all these pages are in memory at once.
+pub const SEARCH_BYTES_MAX: usize = 512 << 20;
+
 /// Most cells of longest-common-subsequence tables in one batch: two values of 4 KiB.
 pub const LCS_CELLS_MAX: u64 = 1 << 24;
 

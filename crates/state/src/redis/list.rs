@@ -8,6 +8,7 @@ use crate::executor::CommandError;
 use crate::executor::btree::MISSING;
 use crate::executor::collection::Collection;
 use crate::keyspace::Answer;
+use crate::keyspace::limits::SEARCH_BYTES_MAX;
 use crate::keyspace::row::Kind;
 use base::Bytes;
 
@@ -182,7 +183,8 @@ struct Looking {
 }
 
 impl Looking {
-    fn from(end: End) -> Looking {
+    fn begin(on: &mut Call, end: End) -> Looking {
+        on.executor.allow_search();
         Looking { end, seen: 0, found: Vec::new().into_iter() }
     }
 
@@ -203,6 +205,15 @@ impl Looking {
             let ahead = (list.len() - self.seen).min(count + self.seen);
             let from = if self.end == End::Left { from } else { from + count - ahead };
             drop(list.range(on, First, from, ahead));
+        }
+        if on.executor.read_too_much() {
+            on.executor.renew(); // This error takes the place of the general one.
+            let mib = SEARCH_BYTES_MAX >> 20;
+            return Err(format!(
+                "ERR this would search more than the {mib} MiB of a list that one command may; \
+                 search from the other end, or shorten the list"
+            )
+            .into());
         }
         let found = found?.into_iter().enumerate();
         let mut found: Vec<_> = found.map(|(at, (_, it))| (from + at as u64, it)).collect();
@@ -226,7 +237,7 @@ pub(super) fn linsert(on: &mut Call) -> CommandResult {
     if list.is_empty() {
         return Ok(Answer::Integer(0));
     }
-    let mut looking = Looking::from(End::Left);
+    let mut looking = Looking::begin(on, End::Left);
     while let Some((at, element)) = looking.next(&mut list, on)? {
         if element == on.args[3] {
             list.insert(on, First, at + after, (Bytes::new(), on.args[4].clone()))?;
@@ -242,7 +253,7 @@ pub(super) fn linsert(on: &mut Call) -> CommandResult {
 pub(super) fn lrem(on: &mut Call) -> CommandResult {
     let most = integer(&on.args[2])?;
     let mut list = on.list(&on.args[1])?;
-    let mut looking = Looking::from(if most < 0 { End::Right } else { End::Left });
+    let mut looking = Looking::begin(on, if most < 0 { End::Right } else { End::Left });
     let mut gone = Vec::new();
     while let Some((at, element)) = looking.next(&mut list, on)? {
         if element == on.args[3] {
@@ -282,7 +293,7 @@ pub(super) fn lpos(on: &mut Call) -> CommandResult {
         }
     }
     let mut list = on.list(&on.args[1])?;
-    let mut looking = Looking::from(if rank < 0 { End::Right } else { End::Left });
+    let mut looking = Looking::begin(on, if rank < 0 { End::Right } else { End::Left });
     let (mut skipped, mut looked, mut found) = (1, 0, Vec::new());
     while let Some((at, element)) = looking.next(&mut list, on)? {
         looked += 1;
