@@ -47,7 +47,7 @@ pub struct Access {
 
 /// One node's side of the kit.
 pub struct NodeHost {
-    node: runtime::Cluster,
+    pub(super) node: runtime::Cluster,
     services: &'static [Service],
     database: Database,
     metrics: Registry,
@@ -57,7 +57,7 @@ pub struct NodeHost {
     access: Access,
     users: NodeUsers,
     logins: Logins,
-    nodes: Nodes,
+    pub(super) nodes: Nodes,
     directory: PathBuf,
     dev: bool,
     listeners: Vec<SocketAddr>,

@@ -2,7 +2,7 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{Port, Threads, usage};
+use super::{Port, RedisSurroundings, Threads, usage};
 use crate::proxies::ByListener;
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use axum::Router;
@@ -47,6 +47,8 @@ pub struct Start<'a> {
     pub proxies: ByListener,
     /// The addresses that clients are told instead of the bound ones.
     pub advertised: Advertised,
+    /// What the Redis gateway asks.
+    pub surroundings: Arc<RedisSurroundings>,
     /// The parent of the services' directories.
     pub directory: PathBuf,
     /// Whether this is `underpin dev`.
@@ -128,6 +130,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     let host = NodeHost::new(server, all, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
+    start.surroundings.connect(&host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
     let mut http = Router::new();
     if let Some(book) = book {

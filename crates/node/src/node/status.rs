@@ -38,6 +38,9 @@ impl Node {
                 let led = self.store.replicas.values().filter(|replica| replica.leads());
                 led.map(|replica| replica.data.sweeper.lag_ms).max().unwrap_or(0)
             },
+            expired_keys: self.core.expired_keys,
+            evicted_keys: self.core.evicted_keys,
+            caches: self.cache_statuses(),
             rows_visited: self.core.engine.stats().rows_visited,
             requests_waiting: self.router.clients.waiting() as u64,
             memory_bytes: (self.core.engine.memory_bytes()

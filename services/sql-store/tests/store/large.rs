@@ -2,7 +2,7 @@
 
 use crate::clock::{database, run, sleep, slow_world, world};
 use crate::process::Process;
-use crate::transactions::{MINUTE, all, b, get, set, stored};
+use crate::transactions::{MINUTE, all, b, get, stored};
 use futures_util::FutureExt;
 use handle::Task;
 use handle::db::{Bucket, Database, Memory, Range};

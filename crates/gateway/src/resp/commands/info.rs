@@ -4,25 +4,28 @@
 //! here. Underpin's own fields have a section of their own.
 
 use super::connection::REDIS_VERSION;
+use crate::resp::options::ClusterMode;
 use crate::resp::server::shared::Server;
+use crate::resp::surroundings::KeyCount;
 use api::Status;
 use base::Bytes;
+use state::kv::Bucket;
 
 type Section = (&'static str, fn(&Status, &Server, &mut Vec<u8>));
 
-const SECTIONS: [Section; 12] = [
+const SECTIONS: [Section; 13] = [
     ("Server", general),
     ("Clients", clients),
     ("Memory", memory),
     ("Persistence", persistence),
     ("Stats", stats),
     ("Replication", replication),
+    ("CPU", cpu),
     ("Modules", nothing),
     ("Commandstats", commandstats),
     ("Errorstats", errorstats),
     ("Cluster", cluster),
-    // Counting keys is a walk: DBSIZE.
-    ("Keyspace", nothing),
+    ("Keyspace", keyspace),
     ("Underpin", underpin),
 ];
 
@@ -35,7 +38,7 @@ pub fn sections(args: &[Bytes]) -> Vec<&'static str> {
 }
 
 /// The text of those sections.
-pub fn text(wanted: &[&str], status: &Status, server: &Server) -> Vec<u8> {
+pub fn text(wanted: &[&str], selected: Bucket, status: &Status, server: &Server) -> Vec<u8> {
     let mut text = Vec::new();
     for (name, write) in SECTIONS.iter().filter(|(name, _)| wanted.contains(name)) {
         if !text.is_empty() {
@@ -43,6 +46,9 @@ pub fn text(wanted: &[&str], status: &Status, server: &Server) -> Vec<u8> {
         }
         line(&mut text, format_args!("# {name}"));
         write(status, server, &mut text);
+        if *name == "Memory" {
+            limit(status, selected, &mut text);
+        }
     }
     text
 }
@@ -102,10 +108,16 @@ fn memory(status: &Status, _: &Server, text: &mut Vec<u8>) {
         line(text, format_args!("{name}:{used}"));
         line(text, format_args!("{name}_human:{}", human(used)));
     }
-    line(text, format_args!("maxmemory:0"));
-    line(text, format_args!("maxmemory_human:0B"));
-    line(text, format_args!("maxmemory_policy:noeviction"));
     line(text, format_args!("mem_fragmentation_ratio:1.00"));
+}
+
+/// The limit of the selected database. Job queues look here to see whether their keys are safe.
+fn limit(status: &Status, selected: Bucket, text: &mut Vec<u8>) {
+    let limit = status.caches.iter().find(|cache| cache.bucket == selected).map(|it| it.limit);
+    let (bytes, policy) = limit.map_or((0, "noeviction"), |it| (it.bytes, it.policy.name()));
+    line(text, format_args!("maxmemory:{bytes}"));
+    line(text, format_args!("maxmemory_human:{}", human(bytes)));
+    line(text, format_args!("maxmemory_policy:{policy}"));
 }
 
 /// What was answered is on the disks, so nothing is ever left to be saved.
@@ -123,17 +135,40 @@ fn persistence(status: &Status, _: &Server, text: &mut Vec<u8>) {
     line(text, format_args!("aof_last_write_status:{last}"));
 }
 
-fn stats(_: &Status, server: &Server, text: &mut Vec<u8>) {
-    let stats = &server.stats;
+fn stats(status: &Status, server: &Server, text: &mut Vec<u8>) {
+    let (stats, usage) = (&server.stats, server.usage());
+    let [commands, received, sent] = stats.rates;
     line(text, format_args!("total_connections_received:{}", stats.connections));
     line(text, format_args!("total_commands_processed:{}", stats.commands));
+    line(text, format_args!("instantaneous_ops_per_sec:{commands}"));
+    line(text, format_args!("total_net_input_bytes:{}", usage.received_bytes));
+    line(text, format_args!("total_net_output_bytes:{}", usage.sent_bytes));
+    line(text, format_args!("instantaneous_input_kbps:{:.2}", received as f64 / 1024.0));
+    line(text, format_args!("instantaneous_output_kbps:{:.2}", sent as f64 / 1024.0));
     line(text, format_args!("total_error_replies:{}", stats.errors));
     line(text, format_args!("keyspace_hits:{}", stats.hits));
     line(text, format_args!("keyspace_misses:{}", stats.misses));
-    line(text, format_args!("evicted_keys:0"));
+    line(text, format_args!("expired_keys:{}", status.expired_keys));
+    line(text, format_args!("evicted_keys:{}", status.evicted_keys));
     line(text, format_args!("evicted_clients:{}", stats.evicted));
     line(text, format_args!("sync_full:0"));
     line(text, format_args!("latest_fork_usec:0"));
+}
+
+fn cpu(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    if let Some((user, system)) = server.usage().cpu {
+        line(text, format_args!("used_cpu_sys:{:.6}", system.as_secs_f64()));
+        line(text, format_args!("used_cpu_user:{:.6}", user.as_secs_f64()));
+    }
+}
+
+/// As in Redis, an empty database has no line.
+fn keyspace(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    let counts = server.key_counts.iter().filter(|it| it.bucket.is_database() && it.keys > 0);
+    for KeyCount { bucket, keys, expiring, ttl_ms_mean } in counts {
+        let db = bucket.0;
+        line(text, format_args!("db{db}:keys={keys},expires={expiring},avg_ttl={ttl_ms_mean}"));
+    }
 }
 
 fn commandstats(_: &Status, server: &Server, text: &mut Vec<u8>) {
@@ -155,8 +190,7 @@ fn errorstats(_: &Status, server: &Server, text: &mut Vec<u8>) {
     }
 }
 
-/// Every node takes writes, so every node calls itself a master. The others are no replicas that a
-/// client of Redis could find by an address of theirs, so none is listed.
+/// Every node takes writes, so every node calls itself a master, and lists no replicas.
 fn replication(status: &Status, _: &Server, text: &mut Vec<u8>) {
     let others = status.nodes.iter().filter(|node| node.node != status.node && node.live).count();
     let cluster = status.cluster.to_string();
@@ -170,8 +204,9 @@ fn replication(status: &Status, _: &Server, text: &mut Vec<u8>) {
 /// None, and what is asked for of them is nothing.
 fn nothing(_: &Status, _: &Server, _: &mut Vec<u8>) {}
 
-fn cluster(_: &Status, _: &Server, text: &mut Vec<u8>) {
-    line(text, format_args!("cluster_enabled:0"));
+fn cluster(_: &Status, server: &Server, text: &mut Vec<u8>) {
+    let is_announced = server.options.discovery.cluster_mode == ClusterMode::Announced;
+    line(text, format_args!("cluster_enabled:{}", u8::from(is_announced)));
 }
 
 fn underpin(status: &Status, _: &Server, text: &mut Vec<u8>) {
@@ -183,6 +218,11 @@ fn underpin(status: &Status, _: &Server, text: &mut Vec<u8>) {
     for node in &status.nodes {
         let (id, live) = (node.node.0, u8::from(node.live));
         line(text, format_args!("node{id}:address={},live={live}", node.address));
+    }
+    for cache in &status.caches {
+        let (name, bytes, policy) = (&cache.name, cache.limit.bytes, cache.limit.policy.name());
+        let used = cache.used_bytes;
+        line(text, format_args!("cache_{name}:maxmemory={bytes},policy={policy},used={used}"));
     }
     for shard in &status.shards {
         let leader = shard.leader.map_or(0, |leader| leader.0);

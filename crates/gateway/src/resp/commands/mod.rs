@@ -8,7 +8,9 @@
 pub mod acl;
 pub mod admin;
 pub mod buckets;
+pub mod caches;
 pub mod client;
+pub mod cluster;
 pub mod command;
 pub mod config;
 pub mod connection;
@@ -22,6 +24,7 @@ pub mod pause;
 pub mod pubsub;
 pub mod recover;
 pub mod scan;
+pub mod sentinel;
 pub mod session;
 pub mod shards;
 pub mod slowlog;
