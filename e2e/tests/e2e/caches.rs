@@ -82,6 +82,25 @@ fn a_wrong_limit_is_refused_with_advice() {
 }
 
 #[test]
+fn a_user_who_may_not_delete_cannot_set_a_limit() {
+    let servers = Servers::start(1);
+    let mut conn = open(servers.address(0), "0");
+    conn.repeated(&[
+        "ACL",
+        "SETUSER",
+        "backup",
+        "on",
+        "nopass",
+        "~*",
+        "+@read",
+        "+underpin.bucket",
+    ]);
+    conn.repeated(&["AUTH", "backup", "any"]);
+    let reply = conn.call(&["UNDERPIN.BUCKET", "LIMIT", "1", "1mb", "allkeys-lru"]).unwrap().text();
+    assert!(reply.starts_with("NOPERM") && reply.contains("'del'"), "{reply}");
+}
+
+#[test]
 fn djangos_cache_runs_on_it_and_evictions_are_announced() {
     let servers = Servers::start(1);
     let (mut conn, mut subscriber) = (open(servers.address(0), "1"), open(servers.address(0), "1"));

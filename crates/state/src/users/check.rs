@@ -100,6 +100,12 @@ impl Rules {
             "underpin.bucket" if is(arg(1), "list") || is(arg(1), "limits") => Ok(()),
             "underpin.bucket" if is(arg(1), "held") => begun(b""),
             "underpin.bucket" if is(arg(1), "create") => key(self.holds_in(arg(2)), arg(2)),
+            // A limit evicts keys, which a user who makes backups with this command must not do.
+            "underpin.bucket"
+                if is(arg(1), "limit") && !self.allows("del", Category::of("del"), &[]) =>
+            {
+                Err(Denied::Command("del"))
+            }
             "underpin.bucket" => {
                 // A number may be any bucket's.
                 let named = everywhere || arg(2).first().is_some_and(u8::is_ascii_alphabetic);
