@@ -39,7 +39,12 @@ impl SqlServers {
 
     /// Starts `count` nodes without any key or SQL connection, as a restore needs it.
     pub fn start_unused(count: u16) -> SqlServers {
-        SqlServers::launch(count, "", None)
+        SqlServers::start_unused_with(count, "")
+    }
+
+    /// The same with more settings.
+    pub fn start_unused_with(count: u16, settings: &str) -> SqlServers {
+        SqlServers::launch(count, settings, None)
     }
 
     fn serving(self) -> SqlServers {

@@ -1,7 +1,6 @@
 //! Indexes whose entries an earlier release has computed. `stored/outdated-indexes.sql` has their
 //! tables.
 
-use underpin_e2e::cluster::Cluster;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
@@ -51,11 +50,9 @@ fn assert_sound(nodes: &SqlServers, table: &str) {
 }
 
 #[test]
-fn outdated_indexes_give_right_results_and_are_repaired_when_all_nodes_are_up() {
-    let mut nodes = SqlServers::start_unused(3);
+fn outdated_indexes_give_right_results_and_are_repaired_after_the_upgrade() {
+    let nodes = SqlServers::start_unused_with(3, "[upgrade]\nfinalize = \"manual\"\n");
     nodes.servers.tell(0, &["restore", BACKUP, "--without-tree"]);
-    // This node might come back with the earlier release.
-    nodes.servers.kill(2);
     let first = "BEGIN; SELECT * FROM old.users FOR UPDATE; COMMIT";
     wait::until("SQL", wait::READY, || nodes.try_query(0, first).ok());
 
@@ -80,12 +77,12 @@ fn outdated_indexes_give_right_results_and_are_repaired_when_all_nodes_are_up() 
     let all_codes = "SELECT GROUP_CONCAT(id, ':', code ORDER BY code) FROM codes WHERE code > 0";
     assert_eq!(query(&nodes, all_codes), "6:10,1:15,7:20,4:40,5:55");
     let doubled = "SELECT * FROM users WHERE id * 2 = 4";
-    assert_eq!(index_of(&nodes, doubled), "NULL");
+    assert_eq!(index_of(&nodes, doubled), "doubled");
 
     assert_foreign_keys_hold(&nodes);
 
     let gtids = query(&nodes, "SELECT @@gtid_executed");
-    nodes.servers.start(2);
+    nodes.servers.tell(0, &["upgrade", "finalize"]);
     for (select, index) in
         [(codes, "code"), (doubled, "doubled"), (by_email, "email"), (words, "ss")]
     {

@@ -1,6 +1,7 @@
 //! Repairs the [outdated](sql_query::revision) indexes in place, while their tables are written.
 //!
-//! 1. It waits for the table's open transactions. From here on, nobody writes a stale entry.
+//! 1. It waits until an upgrade is finalized, and then for the table's open transactions. From here
+//!    on, nobody writes a stale entry.
 //! 2. The entries are read in batches, and the stale ones are deleted.
 //! 3. The rows are read in batches, and the missing entries are added.
 //! 4. The index gets the current revision, unless two rows have the same unique value. Then it
@@ -14,6 +15,7 @@ use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
 use bytes::Bytes;
+use kit::ClusterVersion;
 use kit::resources::tasks::supervise;
 use sql_query::revision::{REVISION, is_outdated, is_readable};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId, TableName};
@@ -95,6 +97,9 @@ fn needed(catalog: &Catalog) -> Vec<Repair> {
 }
 
 async fn repair_all(engine: &Arc<Engine>) -> Result<()> {
+    while engine.context.cluster_version() < ClusterVersion::V0_3 {
+        sleep(POLL).await;
+    }
     let owner = engine.store.session();
     let _owner =
         owner.lock_name(OWNER_LOCK, Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
