@@ -158,9 +158,11 @@ fn payload(item: u64) -> String {
 #[ignore = "deep tier"]
 fn deep_ageing_of_sessions_that_are_renewed_or_deleted() {
     Node::start().churn(|node, added, taken| {
-        // Each live session is renewed in every round.
+        // Stale deadlines are pruned in bursts. With ten renewals a round, each tenth has several.
         let live = if taken.is_empty() { added.start } else { taken.end }..added.end;
-        node.pipeline(live.map(|it| format!("SET session:{it} v EX 1209600")));
+        for _ in 0..10 {
+            node.pipeline(live.clone().map(|it| format!("SET session:{it} v EX 1209600")));
+        }
         node.pipeline(taken.map(|it| format!("DEL session:{it}")));
     });
 }
