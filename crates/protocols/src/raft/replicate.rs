@@ -280,12 +280,14 @@ impl Raft {
             false => leader.progress.get(&id).map_or(Index(0), |progress| progress.matched),
         });
         if held > self.commit && self.log.term_at(held) == Some(self.term) {
+            let is_told = leader.progress.values().all(|it| it.commit_sent >= self.commit);
             self.commit_to(held);
             let due = Mono(ctx.now.mono.0 + self.options.commit_ns);
             if let State::Leader(leader) = &mut self.state
                 && !leader.progress.is_empty()
             {
-                leader.commit_due.get_or_insert(due);
+                // The time starts again if appends have carried the last commit index.
+                leader.commit_due = leader.commit_due.filter(|_| !is_told).or(Some(due));
             }
         }
     }
