@@ -356,6 +356,10 @@ impl Ledger {
         }
     }
 
+    pub fn hold(&mut self, name: &'static str, bytes: usize) {
+        self.by_listener.insert(name, bytes);
+    }
+
     fn grant(&mut self, request: &Arc<State>, bytes: usize) -> Result<(), Shortage> {
         let (listener, is_anonymous) = (request.client.listener, request.user.get().is_none());
         let wanted = counted(request.charged_bytes.load(Relaxed) + bytes);

@@ -97,6 +97,12 @@ impl Resources {
         Some(running)
     }
 
+    /// Counts memory that belongs to no request and cannot be refused, in place of the last figure
+    /// with this name. Requests then get less.
+    pub fn hold(&self, name: &'static str, bytes: usize) {
+        locked(&self.0.ledger).hold(name, bytes);
+    }
+
     /// The current figures.
     pub fn usage(&self) -> Usage {
         let running = self.connections().iter().map(|it| locked(&it.running).len()).sum();
