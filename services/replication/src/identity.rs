@@ -60,6 +60,8 @@ impl Identity {
         }
         let identity = Identity::draw(|| store.database().random());
         txn.put(KEY, crate::encode(&identity)).map_err(store_error)?;
+        // A restore replaces this row of the backup.
+        txn.write_through();
         txn.commit().await.map(|_| identity).map_err(store_error)
     }
 

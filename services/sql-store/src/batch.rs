@@ -1,24 +1,23 @@
 //! One write of the bucket in the making: versions, the ones that they replace, and records.
 
-use crate::lanes::Summary;
+use crate::lanes::{self, Summary};
 use crate::layout::{self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, KeyWrite, Version};
-use crate::{Committed, KeyRange, Snapshot, queue};
+use crate::message::CommitRequest;
+use crate::{Committed, KeyRange, Options, Snapshot, queue};
 use bytes::Bytes;
-use handle::db::Transaction;
+use handle::db::{Database, Transaction};
 use std::collections::BTreeSet;
 
 /// A batch takes further commits until it has this many times `step_bytes`.
 pub const STEPS_IN_BATCH: usize = 2;
 /// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
-pub const STEPS_REPLACED: usize = 16;
+const STEPS_REPLACED: usize = 16;
 
 #[derive(Default)]
 pub struct Batch {
     pub writes: Vec<KeyWrite>,
-    /// The new versions of rows, which are among the writes.
-    pub rows: Vec<(Bytes, Bytes)>,
     pub record: BatchRecord,
-    /// The keys of new rows, messages and destroyed ranges.
+    /// The keys that did not exist before.
     pub created: Vec<Bytes>,
     /// The queues that get messages.
     pub queues: BTreeSet<Bytes>,
@@ -30,14 +29,27 @@ impl Batch {
         self.writes.push((key, Some(value.encode())));
     }
 
-    /// Adds a write if it is a message, and returns whether it is. `commit` is the place of its
-    /// transaction in the batch.
-    pub fn add_message(&mut self, (key, value): &KeyWrite, timestamp: u64, commit: u64) -> bool {
-        let Some((queue, key)) = queue::place(key, timestamp, commit) else { return false };
-        self.queues.insert(queue);
-        self.created.push(key.clone());
-        self.writes.push((key, value.clone()));
-        true
+    /// Adds all of some small commits but their rows. Returns those, and the commits' summaries.
+    pub fn add_commits<'a>(
+        &mut self,
+        commits: impl Iterator<Item = &'a CommitRequest>,
+        timestamp: u64,
+    ) -> (Vec<KeyWrite>, Vec<Summary>) {
+        let (mut rows, mut events, mut summaries) = (Vec::new(), Vec::new(), Vec::new());
+        for (place, commit) in (0..).zip(commits) {
+            let (writes, own_events) = commit.inline();
+            rows.extend(
+                writes.iter().filter(|it| !self.add_message(it, timestamp, place)).cloned(),
+            );
+            self.add_destroys(&commit.destroys, timestamp);
+            events.extend_from_slice(own_events);
+            summaries.push(commit.summary(own_events.len() as u64));
+        }
+        if !events.is_empty() {
+            self.set(lanes::events_key(timestamp), &Bytes::from(events));
+            self.created.push(lanes::events_key(timestamp));
+        }
+        (rows, summaries)
     }
 
     /// Adds new versions of rows, and moves the `stored` ones that they replace aside. Messages
@@ -49,26 +61,35 @@ impl Batch {
         timestamp: u64,
     ) -> Decoded<()> {
         assert_eq!(rows.len(), stored.len(), "each row needs its stored version");
-        for (write @ (key, value), stored) in rows.iter().zip(stored) {
-            if self.add_message(write, timestamp, 0) {
-                continue;
-            }
-            let old = stored.clone().map(Version::decode).transpose()?;
-            let is_applied = old.as_ref().is_some_and(|old| old.timestamp == timestamp);
-            if is_applied || (value.is_none() && old.is_none_or(|old| old.value.is_none())) {
-                continue;
-            }
-            let (data_key, has_previous) = (layout::data_key(key), stored.is_some());
-            let version = Version { timestamp, has_previous, value: value.clone() }.encode();
-            self.rows.push((data_key.clone(), version.clone()));
-            self.created.extend((!has_previous).then(|| data_key.clone()));
-            self.writes.push((data_key, Some(version)));
-            if has_previous {
-                self.writes.push((layout::undo_key(key, timestamp), stored));
-                self.record.replaced.push((key.clone(), value.is_none()));
+        for (write, stored) in rows.iter().zip(stored) {
+            if !self.add_message(write, timestamp, 0) {
+                self.add_version(write, stored, timestamp)?;
             }
         }
         Ok(())
+    }
+
+    /// The same for one row. Returns what is stored for it afterwards.
+    pub fn add_version(
+        &mut self,
+        (key, value): &KeyWrite,
+        stored: Option<Bytes>,
+        timestamp: u64,
+    ) -> Decoded<Option<Bytes>> {
+        let old = stored.clone().map(Version::decode).transpose()?;
+        let is_applied = old.as_ref().is_some_and(|old| old.timestamp >= timestamp);
+        if is_applied || (value.is_none() && old.is_none_or(|old| old.value.is_none())) {
+            return Ok(stored);
+        }
+        let (data_key, has_previous) = (layout::data_key(key), stored.is_some());
+        let version = Version { timestamp, has_previous, value: value.clone() }.encode();
+        self.created.extend((!has_previous).then(|| data_key.clone()));
+        self.writes.push((data_key, Some(version.clone())));
+        if has_previous {
+            self.writes.push((layout::undo_key(key, timestamp), stored));
+            self.record.replaced.push((key.clone(), value.is_none()));
+        }
+        Ok(Some(version))
     }
 
     pub fn add_destroys(&mut self, ranges: &[KeyRange], timestamp: u64) {
@@ -102,4 +123,40 @@ impl Batch {
             }
         }
     }
+
+    /// Adds a write if it is a message, and returns whether it is. `commit` is the place of its
+    /// transaction in the batch.
+    fn add_message(&mut self, (key, value): &KeyWrite, timestamp: u64, commit: u64) -> bool {
+        let Some((queue, key)) = queue::place(key, timestamp, commit) else { return false };
+        self.queues.insert(queue);
+        self.created.push(key.clone());
+        self.writes.push((key, value.clone()));
+        true
+    }
+}
+
+/// The stored versions of as many of the first rows as fit one write. Usually that is all of them.
+pub async fn replaced_versions(
+    db: &Database,
+    options: &Options,
+    rows: &[KeyWrite],
+) -> Result<Vec<Option<Bytes>>, handle::db::Error> {
+    let mut count = rows.len();
+    let found = loop {
+        let keys = Vec::from_iter(rows[..count].iter().map(|(key, _)| layout::data_key(key)));
+        match db.get_many(&BUCKET, keys).await {
+            // The values are too large for one reply.
+            Err(handle::db::Error::Refused(_)) if count > 1 => count /= 2,
+            found => break found?,
+        }
+    };
+    let (mut stored, mut bytes) = (Vec::new(), 0);
+    for version in found.into_iter().map(|it| it.map(|it| it.value)) {
+        bytes += version.as_ref().map_or(0, Bytes::len);
+        if !stored.is_empty() && bytes > STEPS_REPLACED * options.step_bytes {
+            break;
+        }
+        stored.push(version);
+    }
+    Ok(stored)
 }

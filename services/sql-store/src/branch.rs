@@ -137,13 +137,26 @@ pub(crate) fn name_lock(name: &[u8]) -> Target {
     Target::name(&key(NOTE, name))
 }
 
-/// The names and locks of all prepared branches. Nothing may be writing meanwhile.
-pub(crate) async fn stored_locks(db: &Database) -> Result<Vec<(Bytes, Locks)>> {
-    let (start, mut found) = (key(LOCKS, b""), Vec::<(Bytes, Vec<u8>)>::new());
-    let range = layout::stored_range(&KeyRange::of_prefix(&start));
-    for (key, version) in db.range(&BUCKET, &range).await? {
-        let Some(piece) = Version::decode(version)?.value else { continue };
-        let name = key.slice(layout::data_key(&start).len() + 2..key.len() - 4);
+/// How the keys begin that have the locks of prepared branches.
+pub(crate) fn locks_prefix() -> Bytes {
+    key(LOCKS, b"")
+}
+
+/// The names and locks of all prepared branches, given the `recent` writes of those keys. Nothing may
+/// be writing meanwhile.
+pub(crate) async fn stored_locks(
+    db: &Database,
+    recent: Vec<KeyWrite>,
+) -> Result<Vec<(Bytes, Locks)>> {
+    let (start, mut found) = (locks_prefix(), Vec::<(Bytes, Vec<u8>)>::new());
+    let mut pieces = Vec::new();
+    for (key, version) in
+        db.range(&BUCKET, &layout::stored_range(&KeyRange::of_prefix(&start))).await?
+    {
+        pieces.extend(Version::decode(version)?.value.map(|piece| (key.slice(1..), piece)));
+    }
+    for (key, piece) in crate::scan::merge(pieces, recent, Direction::Forward, false) {
+        let name = key.slice(start.len() + 2..key.len() - 4);
         match found.last_mut().filter(|(last, _)| *last == name) {
             Some((_, bytes)) => bytes.extend(piece),
             None => found.push((name, piece.to_vec())),

@@ -4,20 +4,19 @@
 //! ends whatever is no longer listed. So dropping a value needs no call of its own, and no lost or
 //! late message can leak a lock.
 
-use crate::batcher::Batcher;
 use crate::fragments::Fragments;
 use crate::holding::{Holding, Phase};
 use crate::layout::{self, HolderId, TENURE, Tenure};
-use crate::message::{Claim, Heartbeat, Newest, Reply, Request};
+use crate::message::{Claim, Heartbeat, NodeState, Reply, Request};
 use crate::nodes::Report;
+use crate::previous::Previous;
 use crate::route::Route;
-use crate::rows::Rows;
-use crate::snapshots::{Snapshots, Taken};
+use crate::snapshots::{self, Snapshots};
 use crate::spill::Directory;
 use crate::spill::locks::SpilledLocks;
 use crate::steps::Steps;
+use crate::tail::Tail;
 use crate::{Error, Options, Result, Snapshot, locked};
-use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
 use kit::metrics::Registry;
@@ -42,9 +41,9 @@ pub struct Client {
     pub route: Arc<Route>,
     pub snapshots: Snapshots,
     pub fragments: Fragments,
-    pub batcher: Batcher,
+    pub tail: Mutex<Tail>,
     pub steps: Steps,
-    pub rows: Mutex<Rows>,
+    pub previous: Previous,
     pub directory: Option<Arc<Directory>>,
     state: Mutex<State>,
     /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
@@ -61,6 +60,10 @@ struct State {
     holders: BTreeMap<u64, Arc<Mutex<Holding>>>,
     /// The timestamp of each pin, and until when its versions are sure to be kept.
     pins: BTreeMap<u64, (u64, Duration)>,
+    /// The newest snapshot, which is kept for reads that need no newer one.
+    newest: Option<Taken>,
+    /// How long it is kept, if that is more than a tick.
+    keeps_newest: Duration,
     cancelled: Vec<(u64, u64)>,
     /// Whether the manager may still keep something that has ended.
     has_news: bool,
@@ -68,12 +71,22 @@ struct State {
     beats_until: Duration,
     heartbeats: u64,
     is_beating: bool,
+    /// The timestamp of the newest snapshot so far.
     newest_timestamp: u64,
+    /// The newest timestamp that the manager is known to have published.
+    published: u64,
     /// The timestamp of the last change of the catalog that was committed through this node.
     catalog_version: u64,
 }
 
-/// Keeps the versions of a snapshot from being collected.
+#[derive(Clone, Copy)]
+pub struct Taken {
+    pub snapshot: Snapshot,
+    /// It has every commit that was acknowledged before this time.
+    pub asked_at: Duration,
+}
+
+/// Keeps the versions of a snapshot from being overwritten or collected.
 pub struct Pin {
     client: Arc<Client>,
     number: u64,
@@ -91,11 +104,11 @@ impl Client {
         Client {
             // Client 0 stands for the prepared branches.
             id: db.random().max(1),
-            snapshots: Snapshots::new(db.clone(), Arc::clone(&route), &options, metrics),
+            snapshots: Snapshots::default(),
             fragments: Fragments::new(metrics),
-            batcher: Batcher::new(metrics),
+            tail: Mutex::new(Tail::new(&options, metrics)),
             steps: Steps::default(),
-            rows: Mutex::new(Rows::new(options.cache_bytes)),
+            previous: Previous::default(),
             directory: options.spill_directory.clone().map(|it| Directory::new(it, metrics).into()),
             db,
             options,
@@ -109,48 +122,59 @@ impl Client {
     }
 
     pub async fn call(&self, request: Request) -> Result<Reply> {
-        let reply = self.route.call(request).await?;
-        match &reply {
-            Reply::Lock { applied, .. } | Reply::Heartbeat { applied, .. } => {
-                self.note_applied(applied.timestamp);
-            }
-            Reply::Writer { timestamp, .. } => self.note_applied(*timestamp),
-            _ => {}
-        }
-        Ok(reply)
+        self.route.call(request).await
     }
 
-    /// The newest versions of keys of the bucket, as far as they follow from what the manager has told.
-    pub fn newest_versions<'a>(
-        &self,
-        keys: impl Iterator<Item = &'a Bytes>,
-        told: Vec<Newest>,
-    ) -> Vec<Option<Bytes>> {
-        let rows = locked(&self.rows);
-        keys.zip(told).map(|(key, told)| rows.newest(key, told)).collect()
-    }
-
-    /// The newest timestamp that the manager is known to have published.
-    pub fn applied(&self) -> u64 {
-        self.state().newest_timestamp
-    }
-
-    pub fn note_applied(&self, timestamp: u64) {
-        let mut state = self.state();
-        state.newest_timestamp = state.newest_timestamp.max(timestamp);
-    }
-
+    /// A snapshot with every commit that has been acknowledged.
     pub async fn take_snapshot(self: &Arc<Self>) -> Result<Pin> {
-        Ok(self.pin_taken(self.snapshots.take().await?))
+        loop {
+            snapshots::refresh(self).await?;
+            if let Some(pin) = self.pin_newest() {
+                return Ok(pin);
+            }
+        }
+    }
+
+    /// A snapshot that is no older than any answer of the manager, if the node still has one.
+    pub fn pin_newest(self: &Arc<Self>) -> Option<Pin> {
+        let state = self.state();
+        let taken = state.newest?;
+        Some(self.pin_taken(state, taken))
     }
 
     /// The node's newest snapshot, if it is young enough and has everything up to `timestamp`.
     pub fn reuse_snapshot(self: &Arc<Self>, age: Duration, timestamp: u64) -> Option<Pin> {
-        let taken = self.snapshots.newest()?;
-        // Half of the time for which it is safe is left for a heartbeat to report it.
-        let is_young = self.db.now() < taken.asked_at + age.min(self.options.pin_lasts() / 2);
-        let is_complete = taken.snapshot.timestamp >= timestamp.max(self.state().catalog_version);
-        (is_young && is_complete).then(|| self.pin_taken(taken))
+        let (age, mut state) = (age.min(self.options.pin_lasts() / 2), self.state());
+        state.keeps_newest = state.keeps_newest.max(age);
+        let taken = state.newest?;
+        let is_complete = taken.snapshot.timestamp >= timestamp.max(state.catalog_version);
+        (self.db.now() < taken.asked_at + age && is_complete).then(|| self.pin_taken(state, taken))
+    }
+
+    /// Keeps the snapshot that the manager's next answer brings.
+    pub fn pin_next(self: &Arc<Self>) -> Pin {
+        self.state().has_news = true;
+        self.pin_outcomes()
+    }
+
+    /// Call this while the result of [`Client::pin_next`] exists.
+    pub fn reader(&self) -> NodeState {
+        let since = locked(&self.tail).known_until();
+        NodeState { client: self.id, heartbeat: self.state().heartbeats, since }
+    }
+
+    /// Takes a snapshot that the tail has reached.
+    pub fn note_taken(&self, mut taken: Taken) {
+        let mut state = self.state();
+        if let Some(Taken { snapshot, asked_at }) = state.newest {
+            taken.asked_at = taken.asked_at.max(asked_at);
+            if snapshot.timestamp > taken.snapshot.timestamp {
+                taken.snapshot = snapshot;
+            }
+        }
+        state.newest_timestamp = state.newest_timestamp.max(taken.snapshot.timestamp);
+        state.published = state.published.max(taken.snapshot.timestamp);
+        state.newest = Some(taken).filter(|it| it.snapshot.timestamp == state.newest_timestamp);
     }
 
     pub fn note_catalog_change(&self, timestamp: u64) {
@@ -160,13 +184,14 @@ impl Client {
 
     /// Keeps the records of all commits from now on.
     pub fn pin_outcomes(self: &Arc<Self>) -> Pin {
-        let timestamp = self.state().newest_timestamp;
-        self.pin(Snapshot { timestamp, ..Snapshot::default() }, Duration::ZERO)
+        let state = self.state();
+        let snapshot = Snapshot { timestamp: state.published, ..Snapshot::default() };
+        self.pin(state, snapshot, Duration::ZERO)
     }
 
     /// For a snapshot that another node keeps. That node must check its own pin after each read.
     pub fn pin_foreign(self: &Arc<Self>, snapshot: Snapshot) -> Pin {
-        self.pin(snapshot, Duration::MAX)
+        self.pin(self.state(), snapshot, Duration::MAX)
     }
 
     pub fn new_session(&self) -> u64 {
@@ -247,6 +272,7 @@ impl Client {
         let heartbeat = {
             let mut state = self.state();
             state.holders.clear();
+            state.newest = None;
             let heartbeat = state.is_beating.then(|| state.heartbeat(self.id));
             state.has_news |= state.is_beating;
             heartbeat
@@ -262,12 +288,16 @@ impl Client {
         self.urgent.notify_one();
     }
 
-    fn pin_taken(self: &Arc<Self>, taken: Taken) -> Pin {
-        self.pin(taken.snapshot, taken.asked_at + self.options.pin_lasts())
+    fn pin_taken(self: &Arc<Self>, state: MutexGuard<'_, State>, taken: Taken) -> Pin {
+        self.pin(state, taken.snapshot, taken.asked_at + self.options.pin_lasts())
     }
 
-    fn pin(self: &Arc<Self>, snapshot: Snapshot, safe_until: Duration) -> Pin {
-        let mut state = self.state();
+    fn pin(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, State>,
+        snapshot: Snapshot,
+        safe_until: Duration,
+    ) -> Pin {
         let number = state.draw();
         state.pins.insert(number, (snapshot.timestamp, safe_until));
         self.keep_beating(state);
@@ -288,18 +318,20 @@ impl Client {
         loop {
             self.db.within(self.options.tick(), self.urgent.notified()).await;
             let sent_at = self.db.now();
-            let Some(heartbeat) = self.state().next_heartbeat(self.id, sent_at) else { return };
+            let heartbeat = self.state().next_heartbeat(self.id, sent_at, self.options.tick());
+            let Some(heartbeat) = heartbeat else { return };
             let next_number = heartbeat.next_number;
             let cancelled = heartbeat.cancelled.clone();
             // A heartbeat that is retried for long would report an outdated state.
             let call = self.call(Request::Heartbeat(heartbeat));
             let reply = self.db.within(self.options.tick() * 3, call).await;
             let mut state = self.state();
-            let Some(Ok(Reply::Heartbeat { horizon, .. })) = reply else {
+            let Some(Ok(Reply::Heartbeat { applied, horizon })) = reply else {
                 state.has_news = true;
                 state.cancelled.extend(cancelled);
                 continue;
             };
+            state.published = state.published.max(applied.timestamp);
             for (_, (timestamp, safe_until)) in state.pins.range_mut(..next_number) {
                 if *timestamp >= horizon {
                     *safe_until = sent_at + self.options.pin_lasts();
@@ -321,8 +353,9 @@ impl State {
 
     /// Returns `None`, and notes that the heartbeats end, if there is nothing to report.
     /// The last one says that nothing is open any more.
-    fn next_heartbeat(&mut self, client: u64, now: Duration) -> Option<Heartbeat> {
-        let is_open = !self.pins.is_empty() || !self.holders.is_empty();
+    fn next_heartbeat(&mut self, client: u64, now: Duration, tick: Duration) -> Option<Heartbeat> {
+        self.newest.take_if(|it| it.asked_at + self.keeps_newest.max(tick) < now);
+        let is_open = !self.pins.is_empty() || !self.holders.is_empty() || self.newest.is_some();
         let has_news = std::mem::replace(&mut self.has_news, is_open);
         self.is_beating = has_news || is_open || now < self.beats_until;
         let heartbeat = self.heartbeat(client);
@@ -331,10 +364,11 @@ impl State {
 
     fn heartbeat(&mut self, client: u64) -> Heartbeat {
         self.heartbeats += 1;
+        let pinned = self.pins.values().map(|(timestamp, _)| *timestamp);
         Heartbeat {
             client,
             sequence: self.heartbeats,
-            oldest_snapshot: self.pins.values().map(|(timestamp, _)| *timestamp).min(),
+            oldest_snapshot: pinned.chain(self.newest.map(|it| it.snapshot.timestamp)).min(),
             next_number: self.next_number,
             holders: self.holders.keys().copied().collect(),
             cancelled: std::mem::take(&mut self.cancelled),
@@ -343,30 +377,14 @@ impl State {
 }
 
 impl Pin {
-    /// The values of keys at this snapshot, as far as the node's cache knows them.
-    pub fn fill_from_cache(&self, keys: &[Bytes], values: &mut [Option<Option<Bytes>>]) {
-        let cache = locked(&self.client.snapshots.cache);
-        for (key, value) in keys.iter().zip(values).filter(|(_, value)| value.is_none()) {
-            *value = cache.get(key, self.snapshot.timestamp);
-        }
-    }
-
-    /// Keeps values that were read at this snapshot.
-    pub fn cache(&self, keys: &[Bytes], values: &[Option<Bytes>]) {
-        let mut cache = locked(&self.client.snapshots.cache);
-        for (key, value) in keys.iter().zip(values) {
-            cache.insert(key, value.as_deref(), self.snapshot.timestamp);
-        }
-    }
-
-    /// Call this after a read. It succeeds if nothing of the snapshot had been collected by then.
+    /// Call this after a read. It succeeds if nothing of the snapshot had been lost by then.
     pub async fn check(&self) -> Result<()> {
         let safe_until = self.client.state().pins[&self.number].1;
         if self.client.db.now() < safe_until {
             return Ok(());
         }
         let tenure: Option<Tenure> = Box::pin(layout::read(&self.client.db, TENURE)).await?;
-        if tenure.is_some_and(|tenure| tenure.horizon > self.snapshot.timestamp) {
+        if tenure.is_some_and(|tenure| tenure.oldest_snapshot() > self.snapshot.timestamp) {
             return Err(snapshot_lost());
         }
         Ok(())

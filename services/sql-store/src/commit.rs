@@ -1,37 +1,31 @@
 //! Has a commit written, and finds out what became of it if no answer comes.
 
-use crate::batcher::{self, Attempt};
 use crate::client::Client;
 use crate::holder::Holder;
 use crate::holding::Phase;
 use crate::layout::{HolderId, Reserved};
-use crate::message::{Body, CommitRequest, Reply, Request};
-use crate::{Committed, Error, Result};
+use crate::message::{Reply, Request, Submission};
+use crate::{Committed, Error, Result, previous};
 use std::sync::Arc;
 
 /// How often a commit without an answer is sent again.
 const RESENDS: u64 = 2;
 
-pub async fn send(
-    client: &Arc<Client>,
-    holder: &Holder,
-    request: CommitRequest,
-) -> Result<Committed> {
-    let (pin, request) = (client.pin_outcomes(), Arc::new(request));
+pub async fn send(client: &Arc<Client>, holder: &Holder, request: Submission) -> Result<Committed> {
+    let pin = client.pin_outcomes();
     let since = pin.snapshot.timestamp;
     holder.enter(Phase::Committing { since });
-    match deliver(client, &request, 0).await? {
+    match deliver(client, &request).await? {
         Reply::Committed(committed) => return Ok(committed),
         Reply::Interrupted => {}
         other => return Err(other.into_error()),
     }
     // A holder that still exists has not committed, and a manager takes only one of its commits.
-    for failures in 1..=RESENDS {
+    for _ in 0..RESENDS {
         if Box::pin(holder.check()).await.is_err() {
             break;
         }
-        if let Ok(Reply::Committed(committed)) = Box::pin(deliver(client, &request, failures)).await
-        {
+        if let Ok(Reply::Committed(committed)) = Box::pin(deliver(client, &request)).await {
             return Ok(committed);
         }
     }
@@ -41,34 +35,21 @@ pub async fn send(
 }
 
 /// An error means that this call has not made the commit happen.
-async fn deliver(
-    client: &Arc<Client>,
-    request: &Arc<CommitRequest>,
-    mut failures: u64,
-) -> Result<Reply> {
-    if let Body::Staged(_) = request.body {
-        return Box::pin(deliver_large(client, request)).await;
-    }
-    let db = &client.db;
-    let deadline = db.now() + client.options.call_timeout;
+async fn deliver(client: &Arc<Client>, request: &Submission) -> Result<Reply> {
+    let mut has_arrived = false;
     loop {
-        match batcher::attempt(client, Arc::clone(request), failures).await? {
-            Attempt::Answered(reply) => return Ok(reply),
-            Attempt::Postponed => db.sleep(client.options.tick() / 100).await,
-            Attempt::Fenced(why) if db.now() >= deadline || db.is_cut_off() => {
-                return Err(Error::Unavailable(why));
-            }
-            Attempt::Fenced(_) => failures += 1,
-            Attempt::Declined => return client.call(Request::Commit((**request).clone())).await,
+        let reply = match client.previous.is_manager(client) {
+            true => Box::pin(previous::commit(client, request)).await,
+            false => client.call(Request::Submit(request.clone().into())).await,
+        };
+        match reply {
+            Ok(Reply::Waiting) => has_arrived = true,
+            Ok(Reply::Reserved(it)) => return Ok(Box::pin(write_reserved(client, it)).await),
+            // The earlier call may have had an effect.
+            Err(_) | Ok(Reply::Conflict) if has_arrived => return Ok(Reply::Interrupted),
+            Ok(reply) if client.previous.note_answer(client, &reply) => {}
+            reply => return reply,
         }
-    }
-}
-
-async fn deliver_large(client: &Client, request: &CommitRequest) -> Result<Reply> {
-    match client.call(Request::Reserve(request.clone())).await? {
-        Reply::Reserved(reserved) => Ok(write_reserved(client, reserved).await),
-        reply if reply.is_not_understood() => client.call(Request::Commit(request.clone())).await,
-        reply => Ok(reply),
     }
 }
 

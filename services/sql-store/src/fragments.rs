@@ -5,15 +5,15 @@
 //! fragment to each piece's leader. A node works for a bounded time, which is one *step*, and answers
 //! with its result and with the key at which it stopped.
 //!
-//! The placement affects only the speed. A node reads the sender's snapshot through its own handle,
-//! wherever the keys are by then. What a node does not answer, for whatever reason, comes back to the
-//! caller as a scan. Results come in the order of their keys.
+//! The placement affects only the speed. A node reads the sender's snapshot through its own tail and
+//! handle, wherever the keys are by then. What a node does not answer, for whatever reason, comes back
+//! to the caller as a scan. Results come in the order of their keys.
 //!
 //! The sender's pin keeps the snapshot's versions, so the sender checks that pin after each answer.
 
 use crate::client::Client;
 use crate::layout::{self, BUCKET, Decoded, Field, fields};
-use crate::{Direction, Result, Scan, Snapshot, Transaction, View, locked};
+use crate::{Direction, Result, Scan, Snapshot, Transaction, View, locked, snapshots};
 use base::KeyRange;
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
@@ -172,17 +172,18 @@ pub(crate) fn serve<F>(
     F: Future<Output = Option<Step>> + Send + 'static,
 {
     let (Some(peers), client) = (&client.peers, Arc::downgrade(client)) else { return };
+    let run = Arc::new(run);
     peers.named(SERVICE).serve(move |_, request| {
         let client = client.upgrade().filter(|client| !client.route.stop.is_set());
-        let step = client.zip(StepRequest::decode(request).ok()).map(|(client, request)| {
+        let run = Arc::clone(&run);
+        let step = async move {
+            let (client, request) = client.zip(StepRequest::decode(request).ok())?;
+            snapshots::catch_up(&client, request.snapshot.timestamp).await.ok()?;
             let txn = Transaction::at_foreign_snapshot(client, request.snapshot);
             let scan = txn.scan(request.keys, Direction::Forward, View::Snapshot);
-            run(txn, scan, request.fragment)
-        });
-        async move {
-            let Some(step) = step else { return Bytes::new() };
-            step.await.map_or_else(Bytes::new, |step| step.encode())
-        }
+            run(txn, scan, request.fragment).await
+        };
+        async move { step.await.map_or_else(Bytes::new, |step| step.encode()) }
     });
 }
 

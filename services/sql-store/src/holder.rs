@@ -5,10 +5,11 @@ use crate::held::Held;
 use crate::holding::{Holding, Phase};
 use crate::layout::HolderId;
 use crate::message::{
-    Claim, CounterChange, LockOutcome, LockRequest, OnConflict, Reply, Request, Target,
+    Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
+    Target,
 };
 use crate::spill::locks::SpilledLocks;
-use crate::{Error, Mode, Result, Snapshot, Wait, locked};
+use crate::{Error, Mode, Result, Snapshot, Wait, locked, snapshots};
 use bytes::Bytes;
 use handle::Pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -33,8 +34,6 @@ pub struct Granted {
     /// The indexes of the targets that were left out, in ascending order.
     pub skipped: Vec<usize>,
     pub applied: Snapshot,
-    /// If it was asked for, the newest version of each target that is known without a read.
-    pub versions: Vec<Option<Bytes>>,
 }
 
 /// Takes a request out of the manager's queue if its caller stops waiting.
@@ -84,9 +83,15 @@ impl Holder {
         locked(&self.holding).enter(phase);
     }
 
-    /// Without targets, this only checks that the holder exists, or creates it.
-    pub async fn lock(&self, targets: &[Target], mode: Mode, wait: Wait) -> Result<Granted> {
-        self.lock_and_read(targets, mode, wait, false).await
+    /// Has its next request take shared locks first. That fails if they would have to wait, or if the
+    /// catalog is newer than a version.
+    pub fn defer(&self, targets: Vec<Target>, catalog_version: u64) {
+        let mut holding = locked(&self.holding);
+        holding.deferred = Some(DeferredLocks { claim: holding.claim, targets, catalog_version });
+    }
+
+    pub fn has_deferred(&self) -> bool {
+        locked(&self.holding).deferred.is_some()
     }
 
     /// Succeeds if no lock has been lost, and returns the state that the manager has applied.
@@ -94,17 +99,16 @@ impl Holder {
         Ok(self.lock(&[], Mode::Shared, Wait::No).await?.applied)
     }
 
-    /// Locks targets. If it `reads`, they must be keys.
-    pub fn lock_and_read<'a>(
+    /// Without targets, this only checks that the holder exists, or creates it.
+    pub fn lock<'a>(
         &'a self,
         targets: &'a [Target],
         mode: Mode,
         wait: Wait,
-        reads: bool,
     ) -> Pending<'a, Result<Granted>> {
         Box::pin(async move {
             let mut number = self.requests.lock().await;
-            let (mut skipped, mut versions, mut done) = (Vec::new(), Vec::new(), 0);
+            let (mut skipped, mut done) = (Vec::new(), 0);
             loop {
                 let piece = &targets[done..targets.len().min(done + TARGETS_IN_CALL)];
                 if self.with_held(|held| held.key_bytes > self.client.options.key_lock_bytes) {
@@ -112,12 +116,11 @@ impl Holder {
                     Box::pin(self.spill(*number)).await?;
                 }
                 *number += 1;
-                let granted = self.request(*number, piece, mode, wait, reads).await?;
+                let granted = self.request(*number, piece, mode, wait).await?;
                 skipped.extend(granted.skipped.iter().map(|index| done + index));
-                versions.extend(granted.versions);
                 done += piece.len();
                 if done == targets.len() {
-                    return Ok(Granted { skipped, applied: granted.applied, versions });
+                    return Ok(Granted { skipped, applied: granted.applied });
                 }
             }
         })
@@ -193,7 +196,6 @@ impl Holder {
         targets: &[Target],
         mode: Mode,
         wait: Wait,
-        reads: bool,
     ) -> Result<Granted> {
         let (db, cancel) = (&self.client.db, CancelOnDrop(self, number));
         let began = db.now();
@@ -207,11 +209,11 @@ impl Holder {
                 Wait::Skip => OnConflict::Skip,
             };
             let request = |claim| {
-                let targets = targets.to_vec();
+                let (targets, reads) = (targets.to_vec(), false);
                 Request::Lock(LockRequest { claim, number, targets, mode, on_conflict, reads })
             };
             let accept = |reply, holding: &mut Holding| {
-                let Reply::Lock { applied, outcome, versions, .. } = reply else {
+                let Reply::Lock { applied, outcome, .. } = reply else {
                     return Err(reply.into_error());
                 };
                 if let LockOutcome::Granted { skipped } = &outcome {
@@ -221,17 +223,14 @@ impl Holder {
                         }
                     }
                 }
-                Ok((applied, outcome, versions))
+                Ok((applied, outcome))
             };
-            let (applied, outcome, versions) = self.ask(request, accept).await?;
+            let (applied, outcome) = self.ask(request, accept).await?;
             let result = match (outcome, wait) {
                 (LockOutcome::Waiting, _) => continue,
                 (LockOutcome::Granted { skipped }, _) => Ok(Granted {
                     skipped: skipped.iter().map(|it| *it as usize).collect(),
                     applied,
-                    versions: self
-                        .client
-                        .newest_versions(targets.iter().map(Target::start), versions),
                 }),
                 (LockOutcome::Refused, Wait::For(_)) => Err(Error::LockTimeout),
                 (LockOutcome::Refused, _) => Err(Error::WouldWait),
@@ -255,13 +254,16 @@ impl Holder {
         let Client { db, options, .. } = &*self.client;
         let deadline = db.now() + options.call_timeout;
         while db.now() < deadline {
-            let claim = self.claim();
+            let (claim, deferred) = {
+                let holding = locked(&self.holding);
+                (holding.claim, holding.deferred.clone())
+            };
             if claim.ticket.is_none() && self.client.is_leaving() {
                 // The connection usually closes first, and its client turns to another node.
                 db.sleep(options.tick() * 2).await;
                 return Err(Error::Unavailable("this node is stopping".into()));
             }
-            let reply = self.client.call(request(claim)).await?;
+            let reply = snapshots::call(&self.client, (request(claim), deferred)).await?;
             let (Reply::Lock { ticket, .. } | Reply::Counter { ticket, .. }) = reply else {
                 return Err(reply.into_error());
             };
@@ -273,6 +275,9 @@ impl Holder {
                         && *holding.claim.ticket.get_or_insert(ticket) != ticket
                     {
                         return Err(Reply::Lost.into_error());
+                    }
+                    for target in holding.deferred.take().into_iter().flat_map(|it| it.targets) {
+                        holding.held.add(target, Mode::Shared);
                     }
                     return accept(reply, &mut holding);
                 }

@@ -2,7 +2,7 @@
 
 use crate::Mode;
 use crate::held::Held;
-use crate::message::Claim;
+use crate::message::{Claim, DeferredLocks};
 use crate::nodes::Reported;
 use crate::spill::locks::SpilledLocks;
 use bytes::Bytes;
@@ -18,6 +18,8 @@ pub struct Holding {
     pub spilled: Option<Arc<SpilledLocks>>,
     /// The counters that it has changed, each with the value that it left.
     pub counters: BTreeMap<Bytes, u64>,
+    /// The locks that its first request takes.
+    pub deferred: Option<DeferredLocks>,
     phase: Phase,
 }
 
@@ -36,8 +38,8 @@ pub enum Phase {
 
 impl Holding {
     pub fn new(claim: Claim, created_at: Duration) -> Holding {
-        let (held, spilled, counters) = Default::default();
-        Holding { claim, created_at, held, spilled, counters, phase: Phase::Open }
+        let (held, spilled, counters, deferred) = Default::default();
+        Holding { claim, created_at, held, spilled, counters, deferred, phase: Phase::Open }
     }
 
     pub fn enter(&mut self, phase: Phase) {

@@ -1,14 +1,14 @@
-//! The lanes, in which the nodes record their batches until the head has caught up with them.
+//! The lanes, in which the batches of commits are recorded until the head has caught up with them.
 //!
-//! The batch with a timestamp is written on the condition that the key of its lane still has the
-//! version that the manager named. The lanes form a ring, and the manager gives one out again only
-//! when the head is past its last batch. A batch that is late is *fenced*: the manager writes an
-//! empty one in its place, on the same condition.
+//! The lanes form a ring, which the timestamps use in turn. A lane's key lies next to the events and
+//! the redo records of its batches, so a batch is one write to one shard, and the feed still spreads
+//! over many. That write is conditional on the version of the lane's key, which a new manager changes.
+//! A lane is used again only when the head is past its last batch.
 //!
 //! **The committed state is that of the head, and of the batches that follow it without a gap.**
 //! The numbers of their events follow from their order, so a successor and a restore compute the
-//! same numbers as the manager that acknowledged them. A batch behind a gap has been shown to nobody,
-//! and the next manager rolls it back.
+//! same numbers as the manager that acknowledged them. Only 0.2 left gaps. A batch behind one has been
+//! shown to nobody, and the next manager rolls it back.
 
 use crate::batch::Batch;
 use crate::feed::runs::{Part, Run};
@@ -24,6 +24,7 @@ pub const LANES: u64 = 64;
 pub const COMMITS_IN_BATCH: usize = 512;
 
 const EVENTS: u8 = b'e';
+const REDO: u8 = b'f';
 const TRACES: u8 = b'g';
 const LAST: u8 = b'h';
 
@@ -32,7 +33,7 @@ const LAST: u8 = b'h';
 pub struct Lane {
     pub timestamp: u64,
     pub time_ms: u64,
-    /// Empty if the batch has been fenced.
+    /// Empty if a manager of 0.2 has fenced the batch.
     pub commits: Vec<Summary>,
     /// The counters that have changed since the batch before it, each with its last id.
     pub counters: Vec<(Bytes, u64)>,
@@ -46,7 +47,7 @@ pub struct Summary {
     pub changes_catalog: bool,
 }
 
-/// What a batch has changed, for the collector and for a rollback.
+/// What a batch of 0.2 has changed, for the collector and for a rollback.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Traces {
     /// The rows whose version it replaced, and whether by a tombstone.
@@ -105,6 +106,21 @@ pub fn events_key(timestamp: u64) -> Bytes {
     [&[LANE, of(timestamp) as u8, EVENTS][..], &timestamp.to_be_bytes()].concat().into()
 }
 
+/// The key of a batch's redo record, which has its rows in the order of its commits.
+pub fn redo_key(timestamp: u64) -> Bytes {
+    [&[LANE, of(timestamp) as u8, REDO][..], &timestamp.to_be_bytes()].concat().into()
+}
+
+/// The keys of all redo records, by their lanes.
+pub fn redo_ranges() -> impl Iterator<Item = (Bytes, Bytes)> {
+    (0..LANES as u8).map(|lane| (vec![LANE, lane, REDO].into(), vec![LANE, lane, REDO + 1].into()))
+}
+
+/// The inverse of [`redo_key`].
+pub fn redo_timestamp(key: &[u8]) -> Decoded<u64> {
+    layout::number_in(&key[2..], 0)
+}
+
 /// The key of a batch's [`Traces`].
 pub fn traces_key(timestamp: u64) -> Bytes {
     [&[LANE, of(timestamp) as u8, TRACES][..], &timestamp.to_be_bytes()].concat().into()
@@ -118,7 +134,6 @@ pub fn fold(head: &mut Head, lanes: &[Lane]) -> Batch {
         assert_eq!(*timestamp, head.applied.timestamp + 1, "the head skips a batch");
         head.applied.timestamp = *timestamp;
         commits.iter().for_each(|commit| _ = batch.add_outcome(commit, &mut head.applied));
-        batch.record.lanes.extend((!commits.is_empty()).then_some(*timestamp));
         let lengths = Vec::from_iter(commits.iter().map(|it| it.event_bytes).filter(|it| *it > 0));
         if !lengths.is_empty() {
             run.parts.push(Part::Batch { timestamp: *timestamp, time_ms: *time_ms, lengths });
@@ -137,6 +152,8 @@ pub fn recover(head: &mut Head, mut lanes: Vec<Lane>) -> Recovered {
     let committed = expected.take_while(|(lane, timestamp)| lane.timestamp == *timestamp).count();
     let abandoned = lanes.split_off(committed);
     let mut batch = fold(head, &lanes);
+    let written = lanes.iter().filter(|lane| !lane.commits.is_empty());
+    batch.record.lanes = written.map(|lane| lane.timestamp).collect();
     // The head was stored with newer values than those of the batches that had begun by then.
     let later = lanes.into_iter().filter(|lane| lane.timestamp > issued);
     for (name, last) in BTreeMap::from_iter(later.flat_map(|lane| lane.counters)) {
@@ -164,6 +181,8 @@ mod tests {
         assert_eq!(traces.encode(), b"\x01\x01\x01r\x01\x01\x02dc"[..]);
         assert_eq!(key(65), b"w\x01h"[..]);
         assert_eq!(events_key(65), b"w\x01e\0\0\0\0\0\0\0\x41"[..]);
+        assert_eq!(redo_key(65), b"w\x01f\0\0\0\0\0\0\0\x41"[..]);
+        assert_eq!(redo_timestamp(&redo_key(65)), Ok(65));
         assert_eq!(traces_key(65), b"w\x01g\0\0\0\0\0\0\0\x41"[..]);
     }
 

@@ -4,7 +4,7 @@
 //! | key | value |
 //! | --- | --- |
 //! | `b` timestamp, index | a piece of the events of a large transaction |
-//! | `d` key | the newest [`Version`] of a key |
+//! | `d` key | the newest [`Version`] of a key that the applier has written |
 //! | `e` | the manager's [`Tenure`] |
 //! | `f` sequence, index | a [`FeedChunk`], of the entries from before the lanes were opened |
 //! | `g` timestamp, serial or step | a [`BatchRecord`] |
@@ -18,10 +18,12 @@
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
 //! | `w` lane, `e`, timestamp | the events of a batch |
-//! | `w` lane, `g`, timestamp | its [`Traces`](crate::lanes::Traces) |
+//! | `w` lane, `f`, timestamp | its redo record: the rows that the shards get later |
+//! | `w` lane, `g`, timestamp | its [`Traces`](crate::lanes::Traces), if a node of 0.2 wrote it |
 //! | `w` lane, `h` | the last batch of the [`Lane`](crate::lanes::Lane) |
 //! | `x` timestamp, index | a range to destroy |
 
+use crate::positions::Positions;
 use crate::{Committed, Snapshot};
 use base::KeyRange;
 use base::codec::{DecodeError, Reader, Writer};
@@ -65,7 +67,7 @@ pub struct HolderId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     pub timestamp: u64,
-    /// Whether it replaced another version.
+    /// Whether an undo key has the version that it replaced.
     pub has_previous: bool,
     /// `None` is a tombstone.
     pub value: Option<Bytes>,
@@ -113,8 +115,8 @@ pub struct Head {
     /// In the order of their timestamps. While there are any, earlier versions cannot decode the
     /// head, and so cannot run the manager.
     pub reserved: Vec<Reserved>,
-    /// Present once the lanes are open, and then earlier versions cannot decode the head either. It
-    /// is the last timestamp that had been given to a batch when the head was written.
+    /// Present once the lanes are open, and then earlier versions cannot decode the head either. The
+    /// counters in the lanes up to this timestamp are older than the stored ones.
     pub issued: Option<u64>,
 }
 
@@ -157,11 +159,30 @@ pub struct Staged {
 }
 
 /// What changes seldom, so that reading it does not wait for commits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tenure {
     pub epoch: u64,
-    /// Snapshots before this timestamp may have lost versions.
+    /// Snapshots before this timestamp may have lost versions, and commits their records.
     pub horizon: u64,
+    /// Present once commits leave their rows to the applier. Then 0.2 cannot decode it.
+    pub applier: Option<Applied>,
+}
+
+/// How far the applier has come.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    /// Versions up to this timestamp are written without undo keys, so older snapshots are lost.
+    pub floor: u64,
+    pub positions: Positions,
+    /// The ranges of keys to which a write may be under way.
+    pub writing: Vec<KeyRange>,
+}
+
+impl Tenure {
+    /// The oldest snapshot that can still be read.
+    pub fn oldest_snapshot(&self) -> u64 {
+        self.horizon.max(self.applier.as_ref().map_or(0, |applier| applier.floor))
+    }
 }
 
 /// What one write of the head or one step committed, and what garbage it left.
@@ -170,7 +191,7 @@ pub struct BatchRecord {
     pub outcomes: Vec<(HolderId, Committed)>,
     /// The keys whose version it replaced, and whether by a tombstone.
     pub replaced: Vec<(Bytes, bool)>,
-    /// The timestamps of the batches that it passed, whose garbage is listed in their lanes.
+    /// The timestamps of the batches of 0.2 that it passed, whose garbage is listed in their lanes.
     pub lanes: Vec<u64>,
 }
 
@@ -291,7 +312,8 @@ fields!(Reserved: holder, timestamp, staged, changes_catalog, time_ms);
 fields!(Progress: chunk, row);
 fields!(Pending: holder, staged, next_chunk, time_ms, target);
 fields!(Staged: write_chunks, event_chunks, event_bytes);
-fields!(Tenure: epoch, horizon);
+fields!(Tenure: epoch, horizon; applier: Option<Applied>);
+fields!(Applied: floor, positions, writing);
 fields!(BatchRecord: outcomes, replaced; lanes: Vec<u64>);
 fields!(FeedChunk: offset, time_ms, chunks, events; stored_at: Option<u64>);
 fields!(Snapshot: timestamp, catalog_version, feed_sequence, feed_bytes);
@@ -358,6 +380,15 @@ impl<T: Field> Field for Option<T> {
     }
     fn take(input: &mut Reader) -> Decoded<Self> {
         input.option(T::take)
+    }
+}
+
+impl<T: Field> Field for Box<T> {
+    fn put(&self, out: &mut Writer) {
+        T::put(self, out);
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        T::take(input).map(Box::new)
     }
 }
 

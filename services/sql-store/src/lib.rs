@@ -2,7 +2,8 @@
 //!
 //! Rows and their older versions lie in one system bucket, which every node reads directly. One
 //! elected instance, the manager, hands out snapshots and timestamps and keeps the locks in memory.
-//! Each node writes its own commits. `docs/design/sql-transactions.md` has the rules and their reasons.
+//! It logs each batch of commits with one write, and brings the shards up to date later.
+//! `docs/design/sql-transactions.md` has the rules and their reasons.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -32,7 +33,8 @@
 //! | `branch` | prepared transactions, for XA |
 //! | `buffer`, `events` | a transaction's own writes and events, with savepoints |
 //! | `spill` | the temporary files for those and for its locks |
-//! | `snapshots`, `cache`, `range_cache` | getting snapshots, and keeping what they have read |
+//! | `snapshots` | learning the newest state from the manager |
+//! | `tail`, `positions` | the versions that the shards do not have yet, and the caches below them |
 //! | `read_ahead` | caching many short ranges by one scan |
 //! | `versions` | reading a key as of a snapshot |
 //! | `holder`, `holding`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
@@ -41,22 +43,20 @@
 //! | `nodes` | the calls that every node answers |
 //! | `writers` | finding and awaiting the uncommitted writes of others |
 //! | `commit` | having a commit written, and finding out what became of it |
-//! | `batcher`, `batch`, `lanes` | writing this node's commits in batches, and recording their order |
+//! | `batch`, `lanes` | what a batch of commits writes, and how their order is recorded |
 //! | `staging`, `steps` | writing the rows of a large transaction |
-//! | `rows` | the versions that this node has written |
 //! | `client` | what this node has open, and the heartbeats that keep it alive |
 //! | `route` | the election of the manager, and the way to it |
 //! | `message`, `layout` | the formats of calls and of stored records |
 //! | `feed` | reading and trimming the change feed |
 //! | `queue` | messages that commit with a transaction, in the order of the commits |
 //! | `restore` | how a restore replaces the manager |
-//! | `manager` | the lock table, the order of commits, the head, and the collection of old versions |
+//! | `manager` | the lock table, the journal, the applier, the head, and the collection of old versions |
+//! | `previous` | running beside nodes of 0.2 |
 
 mod batch;
-mod batcher;
 mod branch;
 mod buffer;
-mod cache;
 mod client;
 mod commit;
 mod events;
@@ -72,13 +72,13 @@ mod manager;
 mod message;
 mod nodes;
 mod options;
+mod positions;
+mod previous;
 mod queue;
-mod range_cache;
 mod range_set;
 mod read_ahead;
 pub mod restore;
 mod route;
-mod rows;
 mod scan;
 mod session;
 mod signal;
@@ -87,6 +87,7 @@ mod spill;
 mod staging;
 mod steps;
 mod store;
+mod tail;
 mod timeouts;
 mod transaction;
 mod types;

@@ -1,9 +1,10 @@
 //! The calls to the manager. A call on the manager's own node is never encoded.
 
-use crate::cache::Written;
 use crate::lanes::Summary;
 use crate::layout::{Decoded, Field, HolderId, KeyWrite, Reserved, Staged, fields};
 use crate::listing::Listed;
+use crate::positions::Positions;
+use crate::previous::messages::{Admission, BatchRequest, Grant, Newest};
 use crate::range_set::ends_after;
 use crate::spill::locks::Outline;
 use crate::{Committed, Mode, Snapshot};
@@ -91,7 +92,7 @@ pub struct LockRequest {
     pub targets: Vec<Target>,
     pub mode: Mode,
     pub on_conflict: OnConflict,
-    /// Whether the reply should bring the versions of the targets, which are all keys.
+    /// Only nodes of 0.2 set it.
     pub reads: bool,
 }
 
@@ -132,64 +133,57 @@ pub struct CommitRequest {
     pub branch: Option<BranchStep>,
 }
 
-/// A commit without its rows and events.
+/// A commit for the manager to write. Sending it again continues the same wait.
 #[derive(Clone, Debug)]
-pub struct Intent {
+pub struct Submission {
+    pub commit: CommitRequest,
+    /// The exclusive locks to take first, without a wait.
+    pub locks: Vec<Target>,
+    /// All its rows lie in these keys.
+    pub keys: KeyRange,
+    /// Whether the shards must have its rows before it is answered.
+    pub writes_through: bool,
+}
+
+/// A node that asks for what its [tail](crate::tail) lacks.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeState {
+    pub client: u64,
+    /// The sequence number of its last heartbeat, which knows nothing of the answer.
+    pub heartbeat: u64,
+    /// The end of its tail.
+    pub since: u64,
+}
+
+/// A request after which its node reads the newest state.
+#[derive(Clone, Debug)]
+pub struct Reading {
+    pub reader: NodeState,
+    pub locks: Option<DeferredLocks>,
+    pub request: Request,
+}
+
+/// Shared locks that travel with their holder's next request. That is answered with
+/// [`Reply::Conflict`] if they would have to wait, or if the catalog is newer than this version.
+#[derive(Clone, Debug)]
+pub struct DeferredLocks {
     pub claim: Claim,
-    pub requires: Vec<Claim>,
-    pub event_bytes: u64,
-    pub changes_catalog: bool,
-    pub branch: Option<BranchStep>,
+    pub targets: Vec<Target>,
+    pub catalog_version: u64,
 }
 
-/// Asks for a timestamp for commits that their node writes. Sending it again gets the same one.
+/// The part of the tail after one timestamp and up to another.
 #[derive(Clone, Debug)]
-pub struct BatchRequest {
-    /// The number of the client, and that of its batch.
-    pub sender: (u64, u64),
-    /// How often one of its commits has been fenced before.
-    pub failures: u64,
-    pub commits: Vec<Intent>,
-    /// The rows of all commits, in order.
-    pub written: Vec<Written>,
-    /// The queues that get messages.
-    pub queues: Vec<Bytes>,
-}
-
-/// Whether a commit may be part of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Admission {
-    Admitted,
-    /// A commit of its session is under way, which may be an earlier attempt of its own.
-    Postponed,
-    /// A lock that it requires is lost.
-    Lost,
-    /// Its holder is gone, so it has lost its locks or has committed before.
-    Unknown,
-}
-
-/// The permission to write one batch.
-#[derive(Clone, Debug)]
-pub struct Grant {
-    pub epoch: u64,
-    pub timestamp: u64,
-    /// The version that the key of its lane must have.
-    pub version: u64,
-    pub time_ms: u64,
-    /// What it must record in its lane.
-    pub counters: Vec<(Bytes, u64)>,
-    /// For each written row, or for none.
-    pub newest: Vec<Newest>,
-}
-
-/// What the manager knows about the newest version of a key.
-#[derive(Clone, Debug)]
-pub enum Newest {
-    Unknown,
-    /// Only managers of earlier versions keep rows.
-    Version(Bytes),
-    /// No later version exists.
-    WrittenAt(u64),
+pub struct Update {
+    /// What is published. A long tail takes several updates to get there.
+    pub snapshot: Snapshot,
+    pub after: u64,
+    pub until: u64,
+    /// Up to this timestamp, it leaves out some versions that the shards have.
+    pub complete_after: u64,
+    /// The timestamp and the encoded rows of each batch.
+    pub batches: Vec<(u64, Bytes)>,
+    pub applied: Positions,
 }
 
 /// What a commit does to the prepared branch of a name.
@@ -217,18 +211,18 @@ pub struct Heartbeat {
 
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// A snapshot, and what has been written after the timestamp `since`.
-    Snapshot {
+    /// What is published. Nothing keeps that state readable, and `since` is ignored.
+    Published {
         since: u64,
     },
+    Snapshot(NodeState),
+    Reading(Box<Reading>),
     /// A snapshot, as soon as the feed has this entry or a moment has passed.
     AwaitFeed {
         sequence: u64,
         wait_ms: u64,
     },
     Lock(LockRequest),
-    /// What the manager knows about the newest versions of keys that the caller has locked.
-    Versions(Vec<Bytes>),
     /// Answered with `Done` if the holder existed until now.
     Release(Claim),
     NameHolder(Bytes),
@@ -238,8 +232,8 @@ pub enum Request {
         name: Bytes,
         change: CounterChange,
     },
-    /// A commit that the manager writes.
-    Commit(CommitRequest),
+    /// Answered with `Reserved` if the commit is staged.
+    Submit(Box<Submission>),
     /// Makes sure that a commit can no longer happen, and tells whether it has. It was sent after
     /// the timestamp `since` was applied.
     Resolve {
@@ -254,21 +248,6 @@ pub enum Request {
         backward: bool,
     },
     ListLocks,
-    /// The same as `Snapshot`, with the written keys too. Earlier managers answer `Failed`.
-    SnapshotWithKeys {
-        since: u64,
-    },
-    /// Answered with `Failed` while the lanes are not open.
-    BeginBatch(BatchRequest),
-    /// Answered with `Lost` if this manager does not have the batch, or has it no longer.
-    FinishBatch {
-        epoch: u64,
-        timestamp: u64,
-        /// The version of its lane, if it is known to have been written.
-        version: Option<u64>,
-    },
-    /// The same as `Commit`, but it may be answered with `Reserved`.
-    Reserve(CommitRequest),
     /// The node has ended its steps for the transaction with this reserved timestamp.
     Publish(u64),
     /// The holder's node has all its locks on keys in files, so the manager may drop them.
@@ -276,6 +255,21 @@ pub enum Request {
         claim: Claim,
         outline: Outline,
     },
+    // The rest is for clusters with nodes of 0.2.
+    SnapshotWithKeys {
+        since: u64,
+    },
+    Versions(Vec<Bytes>),
+    BeginBatch(BatchRequest),
+    FinishBatch {
+        epoch: u64,
+        timestamp: u64,
+        /// The version of its lane, if it is known to have been written.
+        version: Option<u64>,
+    },
+    Commit(CommitRequest),
+    /// The same as `Commit`, but it may be answered with `Reserved`.
+    Reserve(CommitRequest),
 }
 
 #[derive(Clone, Debug)]
@@ -291,19 +285,25 @@ pub enum Reply {
     /// The record that would tell the outcome of a commit has been collected.
     Forgotten,
     Snapshot(Snapshot),
-    /// A snapshot with the cache slots that were written, unless the manager has forgotten some.
-    Changes {
+    Published {
         applied: Snapshot,
+        /// Always `None`.
         written: Option<Vec<u64>>,
     },
+    /// The answer to a `Snapshot`, or to a `Reading` with that to its request.
+    Updated {
+        update: Update,
+        reply: Option<Box<Reply>>,
+    },
+    /// Locks that travelled with the request were not granted, so it was not looked at.
+    Conflict,
     Lock {
         ticket: Ticket,
         applied: Snapshot,
         outcome: LockOutcome,
-        /// One for each target, if the request reads and is granted.
+        /// Only managers of 0.2 fill it.
         versions: Vec<Newest>,
     },
-    Versions(Vec<Newest>),
     Number(Option<u64>),
     Counter {
         ticket: Ticket,
@@ -322,23 +322,27 @@ pub enum Reply {
         first: Option<(u64, KeyRange)>,
     },
     Locks(Listed),
-    /// The same as `Changes`, and each written key begins with one of the `prefixes`.
+    /// The transaction has committed, and its node is to write its rows.
+    Reserved(Reserved),
+    // The rest is for clusters with nodes of 0.2.
+    /// The manager keeps a tail, which the request has not asked for.
+    WrongVersion,
+    /// The cache slots and prefixes of the keys that were written, if they are known.
     ChangesWithKeys {
         applied: Snapshot,
         written: Option<Vec<u64>>,
         prefixes: Option<Vec<Bytes>>,
     },
+    Versions(Vec<Newest>),
     /// There is no grant if no commit is admitted.
     Batch {
         admissions: Vec<Admission>,
         grant: Option<Grant>,
     },
     /// The outcomes of a batch's commits.
-    Published(Vec<Committed>),
+    Outcomes(Vec<Committed>),
     /// The batch will never be written. Its commits keep their locks.
     Fenced,
-    /// The transaction has committed, and its node is to write its rows.
-    Reserved(Reserved),
 }
 
 fields!(Ticket: epoch, serial);
@@ -346,11 +350,11 @@ fields!(Claim: holder, session, label, ticket);
 fields!(LockRequest: claim, number, targets, mode, on_conflict, reads);
 fields!(CommitRequest: claim, requires, body, changes_catalog, destroys, branch);
 fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
-fields!(Intent: claim, requires, event_bytes, changes_catalog, branch);
-fields!(BatchRequest: sender, failures, commits, written, queues);
-fields!(Grant: epoch, timestamp, version, time_ms, counters, newest);
-variants!(Admission: 0 Admitted, 1 Postponed, 2 Lost, 3 Unknown);
-variants!(Newest: 0 Unknown, 1 Version(version), 2 WrittenAt(timestamp));
+fields!(Submission: commit, locks, keys, writes_through);
+fields!(NodeState: client, heartbeat, since);
+fields!(Reading: reader, locks, request);
+fields!(DeferredLocks: claim, targets, catalog_version);
+fields!(Update: snapshot, after, until, complete_after, batches, applied);
 variants!(BranchStep: 0 Prepare(name), 1 Finish(name));
 variants!(Mode: 0 Shared, 1 Exclusive);
 variants!(Target: 0 Point(key), 1 Range(range));
@@ -359,43 +363,51 @@ variants!(LockOutcome: 0 Granted { skipped }, 1 Waiting, 2 Refused, 3 Deadlock);
 variants!(CounterChange: 0 Add(count), 1 Raise(last), 2 Set(last));
 variants!(Body: 0 Inline { writes, events }, 1 Staged(staged));
 variants!(Request:
-    0 Snapshot { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
+    0 Published { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
     11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since },
     14 BeginBatch(request), 15 FinishBatch { epoch, timestamp, version }, 16 Reserve(request),
-    17 Publish(timestamp), 18 Spill { claim, outline });
+    17 Publish(timestamp), 18 Spill { claim, outline }, 19 Snapshot(reader), 20 Reading(reading),
+    21 Submit(submission));
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
-    13 Changes { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
+    13 Published { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
     16 Locks(listed), 17 ChangesWithKeys { applied, written, prefixes },
-    18 Batch { admissions, grant }, 19 Published(outcomes), 20 Fenced, 21 Reserved(reserved));
+    18 Batch { admissions, grant }, 19 Outcomes(outcomes), 20 Fenced, 21 Reserved(reserved),
+    22 Updated { update, reply }, 23 Conflict, 24 WrongVersion);
 
 impl Request {
     /// Whether it must not be sent again after it may have arrived.
     pub fn is_commit(&self) -> bool {
-        matches!(self, Request::Commit(_) | Request::Reserve(_))
+        matches!(self, Request::Submit(_) | Request::Commit(_) | Request::Reserve(_))
     }
 }
 
 impl CommitRequest {
+    /// Its writes and events, unless they are staged.
+    pub fn inline(&self) -> (&[KeyWrite], &[u8]) {
+        match &self.body {
+            Body::Inline { writes, events } => (writes, events),
+            Body::Staged(_) => (&[], &[]),
+        }
+    }
+
+    /// The size of those.
+    pub fn bytes(&self) -> usize {
+        let (writes, events) = self.inline();
+        events.len() + writes.iter().map(crate::buffer::size).sum::<usize>()
+    }
+
+    /// Those of the writes that are not messages.
+    pub fn rows(&self) -> impl Iterator<Item = &KeyWrite> {
+        self.inline().0.iter().filter(|(key, _)| !crate::queue::is_message(key))
+    }
+
     pub fn summary(&self, event_bytes: u64) -> Summary {
         Summary { holder: self.claim.holder, event_bytes, changes_catalog: self.changes_catalog }
-    }
-}
-
-impl Intent {
-    pub fn of(request: &CommitRequest, event_bytes: u64) -> Intent {
-        let CommitRequest { claim, changes_catalog, .. } = *request;
-        let (requires, branch) = (request.requires.clone(), request.branch.clone());
-        Intent { claim, requires, event_bytes, changes_catalog, branch }
-    }
-
-    pub fn summary(&self) -> Summary {
-        let Intent { claim, event_bytes, changes_catalog, .. } = *self;
-        Summary { holder: claim.holder, event_bytes, changes_catalog }
     }
 }
 
@@ -494,6 +506,9 @@ impl Reply {
                  not be reached"
                     .into(),
             ),
+            Reply::Conflict => {
+                crate::Error::Aborted("a lock that was put off was not granted at once".into())
+            }
             Reply::Failed(why) => crate::Error::Unavailable(String::from_utf8_lossy(&why).into()),
             other => crate::Error::Internal(format!("the transaction manager answered {other:?}")),
         }

@@ -1,5 +1,6 @@
 //! The store's timeouts and sizes.
 
+use kit::resources::Resources;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -27,11 +28,14 @@ pub struct Options {
     pub timestamps_ahead: u64,
     /// How long entries stay in the change feed. Default 7 days.
     pub feed_retention: Duration,
-    /// The memory for values that snapshots have read, and as much again for those that the node
-    /// has written. Default 64 MiB.
+    /// The memory for values that have been read by key. Default 64 MiB.
     pub cache_bytes: usize,
     /// The memory for ranges that snapshots have read. Default 64 MiB.
     pub range_cache_bytes: usize,
+    /// Commits wait while the rows that the shards do not have yet take more memory. Default 64 MiB.
+    pub tail_bytes: usize,
+    /// The memory budget that those rows count against.
+    pub resources: Resources,
     /// The most rows that a scan reads at once. Default 4,096, which is one request to a shard.
     pub page_rows_max: usize,
     /// Where large transactions keep their temporary files. By default they stay in memory.
@@ -56,6 +60,8 @@ impl Default for Options {
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,
             range_cache_bytes: 64 << 20,
+            tail_bytes: 64 << 20,
+            resources: Resources::default(),
             page_rows_max: 4_096,
             spill_directory: None,
             buffer_bytes: 8 << 20,

@@ -18,13 +18,13 @@ pub async fn read_ahead(txn: &Transaction, ranges: &[&KeyRange]) -> Result<()> {
         return Ok(());
     }
     let Some(pin) = txn.source(View::Snapshot).await? else { return Ok(()) };
-    let (cache, timestamp) = (&txn.session().client.snapshots.ranges, pin.snapshot.timestamp);
-    let is_cached = |range: &KeyRange| locked(cache).has_start(range, timestamp);
+    let (tail, timestamp) = (&txn.session().client.tail, pin.snapshot.timestamp);
+    let is_cached = |range: &KeyRange| locked(tail).ranges().has_start(range, timestamp);
     let mut missing = ranges.to_vec();
     missing.retain(|it| !it.is_empty() && !is_cached(it));
     missing.sort_unstable_by(|one, other| one.start.cmp(&other.start));
     let (mut rest, mut page_rows) = (&missing[..], REQUEST.keys);
-    while rest.len() >= RANGES_MIN && locked(cache).accepts(timestamp) {
+    while rest.len() >= RANGES_MIN && locked(tail).keeps_ranges(timestamp) {
         let keys = KeyRange { start: rest[0].start.clone(), end: rest[rest.len() - 1].end.clone() };
         let scan = txn.scan(keys, Direction::Forward, View::Snapshot).expecting(page_rows);
         let read = Box::pin(scan.cache_page()).await?;

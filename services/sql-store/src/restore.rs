@@ -6,7 +6,7 @@
 //! committed in the backup's lanes, so that the restored feed ends at a known place.
 
 use crate::Options;
-use crate::lanes::{self, Lane, Recovered};
+use crate::lanes::{self, LANES, Lane, Recovered};
 use crate::layout::{
     self, BATCHES, Decoded, FEED_START, Field, HEAD, Head, TENURE, Tenure, Version,
 };
@@ -87,7 +87,7 @@ fn raise(cluster: &[Row], backup: &[Row]) -> Decoded<Vec<Row>> {
     // stay behind their gap until it has rolled them back.
     let is_finished = head.pending.is_none() && head.reserved.is_empty() && abandoned.is_empty();
     if !backup.is_empty() && is_finished {
-        head.applied.timestamp = head.applied.timestamp.max(own.applied.timestamp + 1);
+        head.applied.timestamp = head.applied.timestamp.max(own.applied.timestamp + LANES + 1);
     }
     head.epoch = head.epoch.max(own.epoch) + 1;
     let tenure: Tenure = find(backup, TENURE)?.or(find(cluster, TENURE)?).unwrap_or_default();

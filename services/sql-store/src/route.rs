@@ -67,9 +67,9 @@ impl Route {
     /// arrived, so an error means that it has not happened.
     pub fn call(self: &Arc<Self>, request: Request) -> Pending<'_, Result<Reply>> {
         Box::pin(async move {
-            if let Request::SnapshotWithKeys { .. } = request
+            if let Request::Snapshot(_) = request
                 && let Some(manager) = self.manager()
-                && let reply @ Reply::ChangesWithKeys { .. } = manager.handle(request.clone()).await
+                && let reply @ Reply::Updated { .. } = manager.handle(request.clone()).await
             {
                 return Ok(reply);
             }

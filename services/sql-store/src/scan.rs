@@ -1,9 +1,12 @@
-//! Reads a range page by page, and lays the transaction's own writes over it.
+//! Reads a range page by page, and lays the tail and the transaction's own writes over it.
 
+use crate::buffer::size;
 use crate::client::{Client, Pin};
 use crate::layout::{self, BUCKET, Field, KeyWrite, Version};
-use crate::range_cache::{Block, Cached, Row};
-use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View, locked};
+use crate::message::Target;
+use crate::tail::{Block, Cached, Mark, Overlay, Row};
+use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View};
+use crate::{locked, versions};
 use base::KeyRange;
 use bytes::{Buf, Bytes};
 use handle::Pending;
@@ -36,11 +39,13 @@ pub struct Scan {
     ready: VecDeque<(Bytes, Bytes)>,
 }
 
-/// All committed rows that lie in some keys.
+/// All rows that the shards have in some keys.
 struct Page {
     rows: Vec<Row>,
     keys: KeyRange,
     read: Amount,
+    /// The greatest timestamp of their versions, unless they are cached.
+    newest: u64,
 }
 
 /// What had to be read for some rows, with the versions that the scan does not see.
@@ -200,11 +205,7 @@ impl Scan {
             if let Some((last, _)) = own.last().filter(|_| has_more) {
                 covered = up_to(covered, last, self.direction);
             }
-            let Page { rows, keys: covered, read } = match self.pin() {
-                Some(pin) => self.read_cached(covered, pin).await?,
-                None => self.request(covered, self.page_rows).await?,
-            };
-
+            let Page { rows, keys: covered, read, .. } = self.read_committed(covered).await?;
             self.read.add(read);
             let rows_max = self.client().options.page_rows_max;
             self.page_rows = (self.page_rows * 4).min(rows_that_fit(read)).clamp(1, rows_max);
@@ -216,14 +217,47 @@ impl Scan {
         })
     }
 
-    /// The first committed rows of a range. Only the gaps between cached blocks are requested.
-    async fn read_cached(&self, keys: KeyRange, pin: &Pin) -> Result<Page> {
-        let (cache, direction) = (&self.client().snapshots.ranges, self.direction);
+    /// The first committed rows of a range: those of the shards, with the tail laid over them.
+    async fn read_committed(&self, mut keys: KeyRange) -> Result<Page> {
+        let own_pin;
+        let pin = match self.pin() {
+            Some(pin) => pin,
+            None => {
+                let read = std::iter::once(Target::range(&keys));
+                own_pin = Box::pin(self.txn.pin_newest(read)).await?;
+                &own_pin
+            }
+        };
+        let (timestamp, direction) = (pin.snapshot.timestamp, self.direction);
+        let Overlay { mut versions, last, mark } =
+            locked(&self.client().tail).overlay(&keys, direction, timestamp, self.page_rows);
+        if let Some(last) = last {
+            keys = up_to(keys, &last, direction);
+        }
+        let mut page = match self.pin() {
+            Some(pin) => self.read_cached(keys, pin, mark).await?,
+            None => self.request(keys, self.page_rows, pin).await?,
+        };
+        pin.check().await?;
+        versions.retain(|(key, _)| page.keys.contains(key));
+        if self.pin().is_none() {
+            let timestamps = versions.iter().map(|(_, value)| value.timestamp);
+            self.txn.note_read(timestamps.fold(page.newest, u64::max));
+        }
+        let writes = Vec::from_iter(versions.into_iter().map(|(key, value)| (key, value.bytes)));
+        page.read.add(Amount { keys: writes.len(), bytes: writes.iter().map(size).sum() });
+        page.rows = merge(page.rows, writes, direction, false);
+        Ok(page)
+    }
+
+    /// The first rows that the shards have. Only the gaps between cached blocks are requested.
+    async fn read_cached(&self, keys: KeyRange, pin: &Pin, mark: Mark) -> Result<Page> {
+        let (tail, direction) = (&self.client().tail, self.direction);
         let (mut rows, mut rest, mut has_waited) = (Vec::new(), keys.clone(), false);
         let mut read = Amount::default();
         while !rest.is_empty() && read.keys < self.page_rows {
             let (count, before) = (self.page_rows - read.keys, rows.len());
-            let cached = locked(cache).find(&rest, direction, pin.snapshot.timestamp);
+            let cached = locked(tail).ranges().find(&rest, direction, pin.snapshot.timestamp);
             match cached {
                 Cached::Block(block) => {
                     block.read(&rest, direction, count, &mut rows);
@@ -234,8 +268,8 @@ impl Scan {
                     }
                 }
                 Cached::Gap(gap) => {
-                    let mut page = Box::pin(self.request(gap, count)).await?;
-                    self.keep(&page, pin);
+                    let mut page = Box::pin(self.request(gap, count, pin)).await?;
+                    self.keep(&page, pin, mark);
                     read.add(page.read);
                     if before == 0 {
                         rows = page.rows;
@@ -255,48 +289,49 @@ impl Scan {
             Direction::Forward => KeyRange { end: Some(rest.start), ..keys },
             Direction::Backward => KeyRange { start: rest.end.unwrap_or_default(), ..keys },
         };
-        Ok(Page { rows, keys, read })
+        Ok(Page { rows, keys, read, newest: 0 })
     }
 
     /// Caches a page, unless this scan alone would displace most of the cache.
-    fn keep(&self, page: &Page, pin: &Pin) {
+    fn keep(&self, page: &Page, pin: &Pin, mark: Mark) {
         let (client, timestamp) = (self.client(), pin.snapshot.timestamp);
-        let cache = &client.snapshots.ranges;
         if self.read.bytes < client.options.range_cache_bytes / 2
-            && locked(cache).accepts(timestamp)
+            && locked(&client.tail).keeps_ranges(timestamp)
         {
             for block in Block::cut(&page.keys, &page.rows, self.direction, timestamp) {
-                locked(cache).insert(block);
+                locked(&client.tail).keep_block(block, mark);
             }
         }
     }
 
     /// Reads the first `count` keys of a range from the bucket. Some of them may have no row.
-    async fn request(&self, mut keys: KeyRange, count: usize) -> Result<Page> {
+    async fn request(&self, mut keys: KeyRange, count: usize, pin: &Pin) -> Result<Page> {
         let range = layout::stored_range(&keys).limit(count);
         let range = if self.direction == Direction::Backward { range.reverse() } else { range };
-        let published = self.client().applied();
         let stored = self.txn.database().range(&BUCKET, &range).await?;
         if let Some((last, _)) = stored.last().filter(|_| stored.len() >= count) {
             keys = up_to(keys, &last[1..], self.direction);
         }
         let read = Amount::of(&stored);
-        let rows = match self.pin().filter(|pin| are_visible(&stored, pin)) {
-            Some(pin) => pin.check().await.map(|()| unwrapped(stored))?,
-            None => self.resolve(stored, published).await?,
+        let (rows, newest) = match newest_in(&stored).filter(|it| *it <= pin.snapshot.timestamp) {
+            // In most pages, the snapshot sees the newest version of each key.
+            Some(newest) => (unwrapped(stored), newest),
+            None => self.resolve(stored, pin).await?,
         };
-        Ok(Page { rows, keys, read })
+        Ok(Page { rows, keys, read, newest })
     }
 
-    async fn resolve(&self, stored: Vec<(Bytes, Bytes)>, published: u64) -> Result<Vec<Row>> {
+    async fn resolve(&self, stored: Vec<(Bytes, Bytes)>, pin: &Pin) -> Result<(Vec<Row>, u64)> {
         let (mut keys, mut newest) = (Vec::new(), Vec::new());
         for (mut key, stored) in stored {
             key.advance(1);
             keys.push(key);
             newest.push(Some(Version::decode(stored)?));
         }
-        let values = self.txn.resolve(&keys, newest, published, self.pin()).await?;
-        Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
+        let values = versions::resolve(self.txn.database(), &keys, newest, pin).await?;
+        let newest = values.iter().map(|value| value.timestamp).fold(0, u64::max);
+        let rows = keys.into_iter().zip(values).filter_map(|(key, it)| Some((key, it.bytes?)));
+        Ok((rows.collect(), newest))
     }
 }
 
@@ -339,10 +374,9 @@ async fn yield_now() {
     .await
 }
 
-/// Whether a snapshot sees the newest version of each key, as it does in most pages.
-fn are_visible(stored: &[(Bytes, Bytes)], pin: &Pin) -> bool {
-    let is_visible = |(timestamp, _)| timestamp <= pin.snapshot.timestamp;
-    stored.iter().all(|(_, version)| Version::peek(version).is_some_and(is_visible))
+/// The greatest timestamp of some stored versions, unless one cannot be read.
+fn newest_in(stored: &[(Bytes, Bytes)]) -> Option<u64> {
+    stored.iter().try_fold(0, |newest, (_, version)| Some(Version::peek(version)?.0.max(newest)))
 }
 
 /// Turns the bucket's keys and versions into keys and values, in place.
@@ -356,7 +390,8 @@ fn unwrapped(mut stored: Vec<(Bytes, Bytes)>) -> Vec<(Bytes, Bytes)> {
     stored
 }
 
-fn merge(
+/// Lays writes over rows. Both are in the order of `direction`.
+pub(crate) fn merge(
     stored: Vec<Row>,
     mut own: Vec<KeyWrite>,
     direction: Direction,

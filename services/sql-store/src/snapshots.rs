@@ -1,105 +1,95 @@
-//! How a node gets snapshots from the manager.
+//! How a node learns the newest state from the manager.
 //!
-//! At most one call is under way. All who arrive during it share the next one, which begins after
-//! their arrival and so has every commit that was acknowledged before.
+//! Each answer to a request for a snapshot, a lock or an id brings the node's [tail](crate::tail) up
+//! to date, and is thereby a snapshot. At most one call is under way that asks for nothing else. All
+//! who arrive during it share the next one, which begins after their arrival and so has every commit
+//! that was acknowledged before.
 
-use crate::cache::Cache;
-use crate::message::{Reply, Request};
-use crate::range_cache::RangeCache;
-use crate::route::Route;
-use crate::{Options, Result, Snapshot, locked};
+use crate::client::{Client, Taken};
+use crate::message::{DeferredLocks, Reading, Reply, Request};
+use crate::{Result, Snapshot, locked, previous};
 use handle::Pending;
-use handle::db::Database;
-use kit::metrics::Registry;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-/// How long a manager that does not know a request is spared it.
-const OLD_MANAGER_TIME: Duration = Duration::from_secs(10);
-
+#[derive(Default)]
 pub struct Snapshots {
-    db: Database,
-    route: Arc<Route>,
-    pub cache: Mutex<Cache>,
-    pub ranges: Mutex<RangeCache>,
-    /// Until then, the manager is taken to be of a version that tells no written keys.
-    old_manager_until: Mutex<Duration>,
     calls_begun: AtomicU64,
-    /// The number and the result of the last call. Whoever calls holds the lock.
-    last_call: tokio::sync::Mutex<Option<(u64, Result<Taken>)>>,
-    newest: Mutex<Option<Taken>>,
+    /// The number and the result of the last shared call. Whoever calls holds the lock.
+    last_call: tokio::sync::Mutex<Option<(u64, Result<()>)>>,
+    /// Held while the node asks for what answers have left out.
+    catching_up: tokio::sync::Mutex<()>,
 }
 
-#[derive(Clone, Copy)]
-pub struct Taken {
-    pub snapshot: Snapshot,
-    /// It has every commit that was acknowledged before this time.
-    pub asked_at: Duration,
+/// A request, and the locks to take before it.
+pub type Question = (Request, Option<DeferredLocks>);
+
+/// Gives the node a snapshot with every commit that has been acknowledged.
+pub fn refresh(client: &Arc<Client>) -> Pending<'_, Result<()>> {
+    Box::pin(async move {
+        if client.route.manager().is_some() {
+            return exchange(client, None).await.map(drop);
+        }
+        let Snapshots { calls_begun, last_call, .. } = &client.snapshots;
+        let begun_before = calls_begun.load(SeqCst);
+        let mut last_call = last_call.lock().await;
+        if let Some((_, result)) = last_call.as_ref().filter(|(number, _)| *number >= begun_before)
+        {
+            return result.clone();
+        }
+        let number = calls_begun.fetch_add(1, SeqCst);
+        let result = exchange(client, None).await.map(drop);
+        *last_call = Some((number, result.clone()));
+        result
+    })
 }
 
-impl Snapshots {
-    pub fn new(
-        db: Database,
-        route: Arc<Route>,
-        options: &Options,
-        metrics: &Registry,
-    ) -> Snapshots {
-        let (old_manager_until, calls_begun, last_call, newest) = Default::default();
-        let cache = Mutex::new(Cache::new(options.cache_bytes));
-        let ranges = Mutex::new(RangeCache::new(options.range_cache_bytes, metrics));
-        Snapshots { db, route, cache, ranges, old_manager_until, calls_begun, last_call, newest }
-    }
+/// Sends a request, and gives the node a snapshot that is no older than the answer.
+pub fn call(client: &Arc<Client>, question: Question) -> Pending<'_, Result<Reply>> {
+    Box::pin(exchange(client, Some(question)))
+}
 
-    /// A snapshot with every commit that has been acknowledged.
-    pub fn take(&self) -> Pending<'_, Result<Taken>> {
-        Box::pin(async move {
-            if self.route.manager().is_some() {
-                return self.call().await;
+/// Brings the tail up to a timestamp that has been published.
+pub async fn catch_up(client: &Arc<Client>, timestamp: u64) -> Result<()> {
+    let is_behind = || locked(&client.tail).known_until() < timestamp;
+    while is_behind() {
+        let _alone = client.snapshots.catching_up.lock().await;
+        if is_behind() {
+            Box::pin(ask(client, None)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn exchange(client: &Arc<Client>, question: Option<Question>) -> Result<Reply> {
+    // Until the answer is noted, a heartbeat must not tell the manager that nothing is open.
+    let (_pin, asked_at) = (client.pin_next(), client.db.now());
+    let (snapshot, reply) = ask(client, question).await?;
+    catch_up(client, snapshot.timestamp).await?;
+    client.note_taken(Taken { snapshot, asked_at });
+    Ok(reply)
+}
+
+async fn ask(client: &Arc<Client>, question: Option<Question>) -> Result<(Snapshot, Reply)> {
+    let reply = loop {
+        let reader = client.reader();
+        if client.previous.is_manager(client) {
+            match Box::pin(previous::ask(client, question.clone())).await? {
+                Reply::WrongVersion => continue,
+                reply => break reply,
             }
-            let begun_before = self.calls_begun.load(SeqCst);
-            let mut last_call = self.last_call.lock().await;
-            if let Some((_, result)) =
-                last_call.as_ref().filter(|(number, _)| *number >= begun_before)
-            {
-                return result.clone();
-            }
-            let number = self.calls_begun.fetch_add(1, SeqCst);
-            let result = self.call().await;
-            *last_call = Some((number, result.clone()));
-            result
-        })
-    }
-
-    /// The newest snapshot that this node has taken.
-    pub fn newest(&self) -> Option<Taken> {
-        *locked(&self.newest)
-    }
-
-    async fn call(&self) -> Result<Taken> {
-        let (asked_at, since) = (self.db.now(), locked(&self.cache).known_until());
-        let since = since.min(locked(&self.ranges).known_until());
-        let (snapshot, written, prefixes) = match self.ask(since, asked_at).await? {
-            Reply::ChangesWithKeys { applied, written, prefixes } => (applied, written, prefixes),
-            Reply::Changes { applied, written } => (applied, written, None),
-            other => return Err(other.into_error()),
+        }
+        let request = match question.clone() {
+            Some((request, locks)) => Request::Reading(Reading { reader, locks, request }.into()),
+            None => Request::Snapshot(reader),
         };
-        locked(&self.cache).learn(snapshot.timestamp, written);
-        locked(&self.ranges).learn(snapshot.timestamp, prefixes);
-        let (taken, mut newest) = (Taken { snapshot, asked_at }, locked(&self.newest));
-        if newest.is_none_or(|it| it.snapshot.timestamp <= snapshot.timestamp) {
-            *newest = Some(taken);
+        let reply = client.route.call(request).await?;
+        if !client.previous.note_answer(client, &reply) {
+            break reply;
         }
-        Ok(taken)
-    }
-
-    async fn ask(&self, since: u64, now: Duration) -> Result<Reply> {
-        if now >= *locked(&self.old_manager_until) {
-            match self.route.call(Request::SnapshotWithKeys { since }).await? {
-                Reply::Failed(_) => *locked(&self.old_manager_until) = now + OLD_MANAGER_TIME,
-                reply => return Ok(reply),
-            }
-        }
-        self.route.call(Request::Snapshot { since }).await
-    }
+    };
+    let Reply::Updated { update, reply } = reply else { return Err(reply.into_error()) };
+    let snapshot = update.snapshot;
+    locked(&client.tail).learn(update)?;
+    Ok((snapshot, reply.map_or(Reply::Done, |reply| *reply)))
 }

@@ -5,7 +5,7 @@ use crate::buffer::{fits, size};
 use crate::feed::CHUNK_BYTES;
 use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Staged};
 use crate::message::Body;
-use crate::{EVENT_BYTES_MAX, Options, Result};
+use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result, queue};
 use bytes::{Bytes, BytesMut};
 use handle::db::Database;
 
@@ -18,17 +18,23 @@ pub struct Stager<'a> {
     writes: Vec<KeyWrite>,
     write_bytes: usize,
     events: BytesMut,
+    /// The first and the last key of its rows.
+    bounds: Option<(Bytes, Bytes)>,
 }
 
 impl<'a> Stager<'a> {
     /// The holder must exist at the manager before anything is added.
     pub fn new(db: &'a Database, options: &'a Options, holder: HolderId) -> Stager<'a> {
-        let (staged, writes, write_bytes, events) = Default::default();
-        Stager { db, options, holder, staged, writes, write_bytes, events }
+        let (staged, writes, write_bytes, events, bounds) = Default::default();
+        Stager { db, options, holder, staged, writes, write_bytes, events, bounds }
     }
 
     pub async fn add_writes(&mut self, mut writes: Vec<KeyWrite>) -> Result<()> {
         self.write_bytes += writes.iter().map(size).sum::<usize>();
+        let mut keys = writes.iter().map(|(key, _)| key).filter(|key| !queue::is_message(key));
+        for key in keys.next().into_iter().chain(keys.next_back()) {
+            self.bounds.get_or_insert((key.clone(), Bytes::new())).1 = key.clone();
+        }
         self.writes.append(&mut writes);
         if self.is_large() { Box::pin(self.stage_writes()).await } else { Ok(()) }
     }
@@ -43,6 +49,12 @@ impl<'a> Stager<'a> {
             }
         }
         Ok(())
+    }
+
+    /// A range that has all its rows.
+    pub fn keys(&self) -> KeyRange {
+        let (start, last) = self.bounds.clone().unwrap_or_default();
+        KeyRange { start, end: Some([&last[..], &[0]].concat().into()) }
     }
 
     pub async fn into_body(self) -> Result<Body> {

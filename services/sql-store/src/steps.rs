@@ -10,7 +10,7 @@
 //! [`Progress`], so it happens exactly once, whether the transaction's node, the manager or a
 //! replaced manager attempts it. Other writes to its shards wait for it, so it has few rows.
 
-use crate::batch::{Batch, STEPS_REPLACED};
+use crate::batch::{Batch, replaced_versions};
 use crate::layout::{self, BATCHES, BUCKET, EVENTS, Field, KeyWrite, Progress, Reserved};
 use crate::{Error, Options, Result};
 use bytes::Bytes;
@@ -118,30 +118,4 @@ impl Rest<'_> {
 
 fn overtaken() -> Error {
     Error::Unavailable("another node has gone on with the transaction".into())
-}
-
-/// The stored versions of as many of the first rows as fit one write. Usually that is all of them.
-async fn replaced_versions(
-    db: &Database,
-    options: &Options,
-    rows: &[KeyWrite],
-) -> Result<Vec<Option<Bytes>>> {
-    let mut count = rows.len();
-    let found = loop {
-        let keys = Vec::from_iter(rows[..count].iter().map(|(key, _)| layout::data_key(key)));
-        match db.get_many(&BUCKET, keys).await {
-            // The values are too large for one reply.
-            Err(handle::db::Error::Refused(_)) if count > 1 => count /= 2,
-            found => break found?,
-        }
-    };
-    let (mut stored, mut bytes) = (Vec::new(), 0);
-    for version in found.into_iter().map(|it| it.map(|it| it.value)) {
-        bytes += version.as_ref().map_or(0, Bytes::len);
-        if !stored.is_empty() && bytes > STEPS_REPLACED * options.step_bytes {
-            break;
-        }
-        stored.push(version);
-    }
-    Ok(stored)
 }

@@ -132,7 +132,7 @@ impl Store {
         if !self.is_used().await? {
             return Ok(Snapshot::default());
         }
-        Ok(self.client.snapshots.take().await?.snapshot)
+        self.published().await
     }
 
     /// Reads the bucket and asks the manager, as a transaction does. Returns whether SQL is in use.
@@ -140,7 +140,14 @@ impl Store {
         if self.database().get(&BUCKET, HEAD).await?.is_none() {
             return Ok(false);
         }
-        self.client.snapshots.take().await.map(|_| true)
+        self.published().await.map(|_| true)
+    }
+
+    async fn published(&self) -> Result<Snapshot> {
+        match self.client.call(Request::Published { since: u64::MAX }).await? {
+            Reply::Published { applied, .. } => Ok(applied),
+            other => Err(other.into_error()),
+        }
     }
 
     /// Who holds locks and who waits, in the whole cluster. This starts no manager in an unused

@@ -30,20 +30,20 @@ impl WhileHeld {
     }
 }
 
-/// Does [`Holder::lock_and_read`] with the timeout that applies.
+/// Does [`Holder::lock`] with the timeout that applies.
 pub async fn lock(
     (session, holder): (&Session, &Holder),
-    (targets, mode, reads): (&[Target], Mode, bool),
+    (targets, mode): (&[Target], Mode),
     wait: Wait,
     other: Option<&WhileHeld>,
 ) -> Result<Granted> {
     let other = other.filter(|_| !targets.iter().any(Target::is_name));
     let (Wait::For(usual), Some(other)) = (wait, other) else {
-        return holder.lock_and_read(targets, mode, wait, reads).await;
+        return holder.lock(targets, mode, wait).await;
     };
     let (began, mut period) = (session.client.db.now(), usual.min(other.timeout));
     loop {
-        match holder.lock_and_read(targets, mode, Wait::For(period), reads).await {
+        match holder.lock(targets, mode, Wait::For(period)).await {
             Err(Error::LockTimeout) => {}
             done => return done,
         }

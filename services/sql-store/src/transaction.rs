@@ -3,10 +3,12 @@
 use crate::buffer::{Buffer, fits, size};
 use crate::client::{Client, Pin};
 use crate::events::EventEncoder;
+use crate::held::Held;
 use crate::holder::Holder;
-use crate::layout::{self, Field, HolderId, KeyWrite};
-use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Request, Target};
+use crate::layout::{HolderId, KeyWrite};
+use crate::message::{BranchStep, CommitRequest, CounterChange, Submission, Target};
 use crate::staging::Stager;
+use crate::tail::Value;
 use crate::timeouts::{self, WhileHeld};
 use crate::{
     Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap, NamedLock,
@@ -23,10 +25,10 @@ use std::time::Duration;
 
 /// MySQL's default of `innodb_lock_wait_timeout`.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(50);
-/// The most keys whose versions are asked for in one call to the manager.
-const KEYS_IN_CALL: usize = 2_000;
-/// A read of more keys belongs to a large transaction, whose steps do not use the node's versions.
+/// A read of the newest state that has more keys belongs to a large transaction, and is not cached.
 const KEYS_KEPT_MAX: usize = 64;
+/// The most locks that a transaction leaves to its commit.
+const LAST_LOCKS_MAX: usize = 64;
 /// A commit locks and stages its writes in parts of this many times `step_bytes`.
 const STEPS_LOCKED: usize = 4;
 
@@ -53,7 +55,12 @@ struct State {
     holder: Option<Arc<Holder>>,
     /// Whether the manager has confirmed its locks during this statement.
     is_confirmed: bool,
-    /// The version of the catalog when the manager last did that.
+    /// Whether this statement has asked for the [writers](crate::Writers) of what it reads.
+    knows_writers: bool,
+    /// See [`Transaction::defer_locks`].
+    is_optimistic: bool,
+    writes_through: bool,
+    /// The version of the catalog when the manager last confirmed its locks.
     confirmed_catalog_version: u64,
     /// The locks of the session that the commit needs, unless they are released before it.
     requires: BTreeMap<HolderId, Weak<Holder>>,
@@ -67,15 +74,6 @@ struct State {
     prefetched_bytes: usize,
     /// How far it has raised counters.
     raised: BTreeMap<Vec<u8>, u64>,
-}
-
-/// What a lock request has brought for one target.
-#[derive(Clone)]
-enum Grant {
-    Skipped,
-    Locked,
-    /// The lock, and the key's newest value.
-    Read(Option<Bytes>),
 }
 
 impl Transaction {
@@ -124,7 +122,7 @@ impl Transaction {
         if self.0.isolation != Isolation::RepeatableRead {
             state.pin = None;
         }
-        state.is_confirmed = false;
+        (state.is_confirmed, state.knows_writers) = (false, false);
         state.buffer.savepoint()
     }
 
@@ -138,8 +136,7 @@ impl Transaction {
                 state.holder.clone().filter(|_| is_due)
             };
             if let Some(holder) = holder {
-                let applied = self.note(Box::pin(holder.check()).await)?;
-                self.open()?.confirm(applied);
+                self.confirm(&holder).await?;
             }
             Ok(())
         })
@@ -205,24 +202,17 @@ impl Transaction {
             if (view, self.0.isolation) == (View::Snapshot, Isolation::Serializable) {
                 self.lock(keys, Mode::Shared, self.lock_wait()).await?;
             }
-            let pin = self.source(view).await?;
+            let snapshot = self.source(view).await?;
             let mut known: Vec<_> = {
                 let State { buffer, prefetched, .. } = &*self.open()?;
                 let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
                 let known = keys.iter().map(|key| Ok(buffer.get(key)?.or_else(|| fetched(key))));
                 known.collect::<Result<_>>()?
             };
-            if let Some(pin) = &pin {
-                pin.fill_from_cache(keys, &mut known);
+            if known.iter().any(Option::is_none) {
+                self.note(self.fetch(keys, &mut known, snapshot).await)?;
             }
-            let missing = keys.iter().zip(&known).filter(|(_, known)| known.is_none());
-            let missing: Vec<Bytes> = missing.map(|(key, _)| key.clone()).collect();
-            let mut stored = Vec::new().into_iter();
-            if !missing.is_empty() {
-                stored =
-                    self.note(Box::pin(self.fetch(&missing, pin.as_deref())).await)?.into_iter();
-            }
-            Ok(known.into_iter().map(|known| known.or_else(|| stored.next()).flatten()).collect())
+            Ok(known.into_iter().map(Option::flatten).collect())
         })
     }
 
@@ -240,23 +230,10 @@ impl Transaction {
                     (state.prefetched, state.prefetched_bytes) = Default::default();
                 }
             }
-            for piece in keys.chunks(KEYS_IN_CALL) {
-                let stored = Vec::from_iter(piece.iter().map(|it| layout::data_key(it)));
-                // Whatever does not follow from the manager's answer is read from the bucket.
-                if let Ok(Reply::Versions(told)) =
-                    client.call(Request::Versions(stored.clone())).await
-                {
-                    let versions = client.newest_versions(stored.iter(), told);
-                    let mut state = self.open()?;
-                    for (key, version) in piece.iter().zip(versions) {
-                        let Some(version) = version else { continue };
-                        let value = state.value_of(version)?;
-                        state.keep_prefetched((key.clone(), value));
-                    }
-                }
-            }
             keys.retain(|key| !self.state().prefetched.contains_key(key));
-            let values = self.note(self.fetch(&keys, None).await)?;
+            let mut values = vec![None; keys.len()];
+            self.note(self.fetch(&keys, &mut values, None).await)?;
+            let values = values.into_iter().map(Option::flatten);
             let mut state = self.open()?;
             keys.into_iter().zip(values).for_each(|found| state.keep_prefetched(found));
             Ok(())
@@ -277,8 +254,21 @@ impl Transaction {
     /// locked, which is false only with [`Wait::Skip`].
     pub async fn lock(&self, keys: &[Bytes], mode: Mode, wait: Wait) -> Result<Vec<bool>> {
         let targets = keys.iter().map(|key| Target::key(key)).collect();
-        let grants = self.lock_targets(targets, mode, wait, false).await?;
-        Ok(grants.iter().map(|grant| !matches!(grant, Grant::Skipped)).collect())
+        self.lock_targets(targets, mode, wait).await
+    }
+
+    /// Locks keys exclusively that it is about to write, whatever they hold. A transaction that
+    /// [defers locks](Transaction::defer_locks) leaves that to its commit, if they are few and its
+    /// first.
+    pub async fn lock_for_write(&self, keys: &[Bytes], wait: Wait) -> Result<()> {
+        let is_first = {
+            let state = self.open()?;
+            state.is_optimistic && state.buffer.is_empty()
+        };
+        if !is_first || keys.len() > LAST_LOCKS_MAX {
+            self.lock(keys, Mode::Exclusive, wait).await?;
+        }
+        Ok(())
     }
 
     /// Locks keys and reads their newest values.
@@ -288,24 +278,21 @@ impl Transaction {
         mode: Mode,
         wait: Wait,
     ) -> Result<Vec<Locked>> {
-        let targets = keys.iter().map(|key| Target::key(key)).collect();
-        let grants = self.lock_targets(targets, mode, wait, true).await?;
-        let unread = keys.iter().zip(&grants).filter(|(_, grant)| matches!(grant, Grant::Locked));
-        let unread: Vec<Bytes> = unread.map(|(key, _)| key.clone()).collect();
-        let mut values = self.get_many(&unread, View::Newest).await?.into_iter();
-        let buffer = &self.open()?.buffer;
-        let result = |(key, grant)| match grant {
-            Grant::Skipped => Ok(Locked::Skipped),
-            Grant::Locked => Ok(Locked::Value(values.next().flatten())),
-            Grant::Read(value) => Ok(Locked::Value(buffer.get(key)?.unwrap_or(value))),
+        let are_locked = self.lock(keys, mode, wait).await?;
+        let locked = keys.iter().zip(&are_locked).filter(|(_, is_locked)| **is_locked);
+        let locked = Vec::from_iter(locked.map(|(key, _)| key.clone()));
+        let mut values = self.get_many(&locked, View::Newest).await?.into_iter();
+        let result = |is_locked| match is_locked {
+            true => Locked::Value(values.next().flatten()),
+            false => Locked::Skipped,
         };
-        keys.iter().map(|key| &key[..]).zip(grants).map(result).collect()
+        Ok(are_locked.into_iter().map(result).collect())
     }
 
     /// Locks all keys of a range, also those that do not exist.
     pub async fn lock_range(&self, range: KeyRange, mode: Mode, wait: Wait) -> Result<()> {
         let targets = Vec::from_iter((!range.is_empty()).then(|| Target::range(&range)));
-        self.lock_targets(targets, mode, wait.without_skip(), false).await.map(drop)
+        self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
     }
 
     /// Locks a name until the transaction ends: a metadata lock.
@@ -316,7 +303,27 @@ impl Transaction {
     /// Locks several names with one request.
     pub async fn lock_names(&self, names: &[&[u8]], mode: Mode, wait: Wait) -> Result<()> {
         let targets = names.iter().map(|name| Target::name(name)).collect();
-        self.lock_targets(targets, mode, wait.without_skip(), false).await.map(drop)
+        self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
+    }
+
+    /// Saves requests in a transaction that can be run again at little cost. Call it first of all.
+    ///
+    /// Shared locks on these names travel with its first request, and the locks of
+    /// [`Transaction::lock_for_write`] with its commit. It fails with [`Error::Aborted`] if one of
+    /// them would have to wait, or if the catalog is newer than this version by then.
+    pub fn defer_locks(&self, names: &[&[u8]], catalog_version: u64) -> Result<()> {
+        self.holder()?.defer(names.iter().map(|it| Target::name(it)).collect(), catalog_version);
+        self.state().is_optimistic = true;
+        Ok(())
+    }
+
+    /// Takes the locks on those names now, unless a request has.
+    pub async fn take_deferred_locks(&self) -> Result<()> {
+        let holder = self.state().holder.clone();
+        match holder.filter(|holder| holder.has_deferred()) {
+            Some(holder) => self.confirm(&holder).await,
+            None => Ok(()),
+        }
     }
 
     /// Lets the commit fail if a lock of a session has been lost, and not released, by then.
@@ -353,6 +360,12 @@ impl Transaction {
     /// Makes the commit's timestamp the version of the catalog.
     pub fn change_catalog(&self) {
         self.state().changes_catalog = true;
+    }
+
+    /// Makes the commit wait until the shards have its rows, for the sake of those who read them from
+    /// a backup. That takes several writes, and voids the caches.
+    pub fn write_through(&self) {
+        self.state().writes_through = true;
     }
 
     /// Has a range deleted in the background, once the snapshots before the commit have ended.
@@ -504,23 +517,30 @@ impl Transaction {
         self.pin().await.map(Some)
     }
 
-    /// The values of keys at a snapshot, or their newest values, given their newest versions. Those
-    /// were read after the timestamp `published` was.
-    pub(crate) async fn resolve(
-        &self,
-        keys: &[Bytes],
-        mut newest: Vec<Option<layout::Version>>,
-        published: u64,
-        at: Option<&Pin>,
-    ) -> Result<Vec<Option<Bytes>>> {
-        if at.is_none() {
-            versions::hide_unpublished(&self.0.session.client, keys, &mut newest, published)
-                .await?;
-            let mut state = self.state();
-            let timestamps = newest.iter().flatten().map(|version| version.timestamp);
-            state.newest_read = timestamps.fold(state.newest_read, u64::max);
+    /// A snapshot in which some targets are in their newest state. The answer that granted their locks
+    /// has brought one.
+    pub(crate) async fn pin_newest(&self, mut read: impl Iterator<Item = Target>) -> Result<Pin> {
+        self.take_deferred_locks().await?;
+        let (client, is_known) = (&self.0.session.client, {
+            let state = self.open()?;
+            let are_locked = |held: &Held| read.all(|target| held.covers(&target, Mode::Shared));
+            state.knows_writers || state.holder.as_ref().is_some_and(|it| it.with_held(are_locked))
+        });
+        match is_known.then(|| client.pin_newest()).flatten() {
+            Some(pin) => Ok(pin),
+            None => Box::pin(client.take_snapshot()).await,
         }
-        versions::resolve(self.database(), keys, newest, at).await
+    }
+
+    /// The statement's further reads of the newest state may be as of the manager's last answer.
+    pub(crate) fn note_writers(&self) {
+        self.state().knows_writers = true;
+    }
+
+    /// A read of the newest state has met a version with this timestamp.
+    pub(crate) fn note_read(&self, timestamp: u64) {
+        let mut state = self.state();
+        state.newest_read = state.newest_read.max(timestamp);
     }
 
     /// Ends the transaction if the result says so.
@@ -533,22 +553,54 @@ impl Transaction {
         result
     }
 
-    async fn fetch(&self, keys: &[Bytes], at: Option<&Pin>) -> Result<Vec<Option<Bytes>>> {
-        let client = &self.0.session.client;
-        let published = client.applied();
-        let newest = versions::newest(&client.db, keys).await?;
-        if at.is_none() && keys.len() <= KEYS_KEPT_MAX {
-            // The commit will probably replace them.
-            let mut rows = locked(&client.rows);
-            for (key, version) in keys.iter().zip(&newest) {
-                if let Some(version) = version.as_ref().filter(|it| it.timestamp <= published) {
-                    rows.keep(&layout::data_key(key), &version.encode());
-                }
+    /// Finds the values that are missing, at a snapshot or in the newest state.
+    async fn fetch(
+        &self,
+        keys: &[Bytes],
+        values: &mut [Option<Option<Bytes>>],
+        snapshot: Option<Arc<Pin>>,
+    ) -> Result<()> {
+        let (client, is_newest) = (&self.0.session.client, snapshot.is_none());
+        let pin = match snapshot {
+            Some(pin) => pin,
+            None => Box::pin(self.pin_newest(keys.iter().map(|it| Target::key(it)))).await?.into(),
+        };
+        let (timestamp, mut newest, mut missing) = (pin.snapshot.timestamp, 0, Vec::new());
+        let mut take = |value: Value| {
+            newest = value.timestamp.max(newest);
+            value.bytes
+        };
+        {
+            let tail = locked(&client.tail);
+            for (key, value) in keys.iter().zip(&mut *values).filter(|(_, value)| value.is_none()) {
+                *value = tail.get(key, timestamp).map(&mut take);
+                missing.extend(value.is_none().then(|| key.clone()));
             }
         }
-        let values = self.resolve(keys, newest, published, at).await?;
-        at.inspect(|pin| pin.cache(keys, &values));
-        Ok(values)
+        if !missing.is_empty() {
+            let found = Box::pin(async {
+                let stored = versions::newest(&client.db, &missing).await?;
+                versions::resolve(&client.db, &missing, stored, &pin).await
+            });
+            let found = found.await?;
+            if !is_newest || keys.len() <= KEYS_KEPT_MAX {
+                let mut tail = locked(&client.tail);
+                missing.iter().zip(&found).for_each(|(key, it)| tail.keep(key, it, timestamp));
+            }
+            for (value, found) in values.iter_mut().filter(|value| value.is_none()).zip(found) {
+                *value = Some(take(found));
+            }
+        }
+        if is_newest {
+            self.note_read(newest);
+        }
+        pin.check().await
+    }
+
+    async fn confirm(&self, holder: &Holder) -> Result<()> {
+        let applied = self.note(Box::pin(holder.check()).await)?;
+        self.open()?.confirm(applied);
+        Ok(())
     }
 
     async fn commit_writes(
@@ -562,6 +614,7 @@ impl Transaction {
         let State { buffer, encoder, while_held, requires, changes_catalog, branch, .. } = state;
         let (mut writes, events) = buffer.into_contents(encoder)?;
         let mut stager = Stager::new(&client.db, &client.options, holder.id);
+        let mut locks = Vec::new();
         loop {
             let (mut some, mut bytes) = (Vec::new(), 0);
             while bytes < STEPS_LOCKED * client.options.step_bytes
@@ -572,8 +625,11 @@ impl Transaction {
             }
             let rows = some.iter().filter(|(key, _)| branch.is_none() && !queue::is_message(key));
             let targets = holder.without_exclusive(rows.map(|it| Target::key(&it.0)).collect())?;
-            if !targets.is_empty() || holder.claim().ticket.is_none() {
-                let (session, request) = (&self.0.session, (&targets[..], Mode::Exclusive, false));
+            let exists = holder.claim().ticket.is_some();
+            if state.is_optimistic && exists && locks.len() + targets.len() <= LAST_LOCKS_MAX {
+                locks.extend(targets);
+            } else if !targets.is_empty() || !exists {
+                let (session, request) = (&self.0.session, (&targets[..], Mode::Exclusive));
                 timeouts::lock((session, holder), request, wait, while_held.as_deref()).await?;
             }
             if some.is_empty() {
@@ -585,10 +641,11 @@ impl Transaction {
         for event in events {
             stager.add_event(&event?).await?;
         }
-        let body = stager.into_body().await?;
+        let (keys, body) = (stager.keys(), stager.into_body().await?);
         let requires = requires.values().filter_map(Weak::upgrade).map(|it| it.claim()).collect();
         let claim = holder.claim();
-        let request = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
+        let commit = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
+        let request = Submission { commit, locks, keys, writes_through: state.writes_through };
         let committed = commit::send(client, holder, request).await?;
         self.0.session.seen.fetch_max(committed.timestamp, Relaxed);
         if changes_catalog {
@@ -601,6 +658,7 @@ impl Transaction {
         if let Some(pin) = &self.open()?.pin {
             return Ok(Arc::clone(pin));
         }
+        self.take_deferred_locks().await?;
         self.adopt(self.0.session.client.take_snapshot().await?)
     }
 
@@ -610,16 +668,15 @@ impl Transaction {
         Ok(Arc::clone(state.pin.get_or_insert(Arc::new(pin))))
     }
 
-    /// If it `reads`, the targets are keys, and the values that are known come with the grants.
+    /// Returns for each target whether it is locked.
     fn lock_targets(
         &self,
         all: Vec<Target>,
         mode: Mode,
         wait: Wait,
-        reads: bool,
-    ) -> Pending<'_, Result<Vec<Grant>>> {
+    ) -> Pending<'_, Result<Vec<bool>>> {
         Box::pin(async move {
-            let mut grants = vec![Grant::Locked; all.len()];
+            let mut grants = vec![true; all.len()];
             self.open().map(drop)?;
             if all.is_empty() {
                 return Ok(grants);
@@ -636,20 +693,15 @@ impl Transaction {
                     fits("key", point.len() - 1, KEY_BYTES_MAX)?;
                 }
             }
-            let (request, other) = ((&targets[..], mode, reads), self.state().while_held.clone());
+            let (request, other) = ((&targets[..], mode), self.state().while_held.clone());
             let locking =
                 timeouts::lock((&self.0.session, &holder), request, wait, other.as_deref());
             let reply = self.note(Box::pin(locking).await)?;
             self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
-            reply.skipped.iter().for_each(|index| grants[places[*index]] = Grant::Skipped);
+            reply.skipped.iter().for_each(|index| grants[places[*index]] = false);
             let mut state = self.open()?;
             state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
             state.confirm(reply.applied);
-            for (place, version) in places.iter().zip(reply.versions) {
-                if let (Grant::Locked, Some(version)) = (&grants[*place], version) {
-                    grants[*place] = Grant::Read(state.value_of(version)?);
-                }
-            }
             Ok(grants)
         })
     }
@@ -707,13 +759,6 @@ impl State {
 
     fn confirm(&mut self, applied: Snapshot) {
         (self.is_confirmed, self.confirmed_catalog_version) = (true, applied.catalog_version);
-    }
-
-    /// The value in the newest version of a key.
-    fn value_of(&mut self, version: Bytes) -> Result<Option<Bytes>> {
-        let version = layout::Version::decode(version)?;
-        self.newest_read = self.newest_read.max(version.timestamp);
-        Ok(version.value)
     }
 }
 

@@ -1,16 +1,16 @@
-//! Finds the version of a key that a snapshot sees.
+//! Finds the version of a key that a snapshot sees in the shards.
 //!
 //! If the newest version is too new, the right one is the first that was replaced after the
 //! snapshot. It was moved aside in the same write that replaced it, so the reads need not be atomic.
 
-use crate::client::{Client, Pin, snapshot_lost};
+use crate::client::{Pin, snapshot_lost};
 use crate::layout::{self, BUCKET, Field, Version};
+use crate::tail::Value;
 use crate::{KEY_BYTES_MAX, Result};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use handle::Pending;
 use handle::db::{Database, Range};
-use std::sync::Arc;
 
 /// How often a key is read again because the version that was found has been rolled back.
 const ROLLBACKS_MET_MAX: usize = 2;
@@ -24,48 +24,19 @@ pub async fn newest(db: &Database, keys: &[Bytes]) -> Result<Vec<Option<Version>
     fetch(db, keys.iter().map(data_key).collect()).await
 }
 
-/// Replaces the versions that may not be published by those of a new snapshot. They were read after
-/// the timestamp `published` was. Only a read without a lock meets any.
-pub async fn hide_unpublished(
-    client: &Arc<Client>,
-    keys: &[Bytes],
-    versions: &mut [Option<Version>],
-    published: u64,
-) -> Result<()> {
-    let is_late =
-        |index: &usize| versions[*index].as_ref().is_some_and(|it| it.timestamp > published);
-    let late = Vec::from_iter((0..keys.len()).filter(is_late));
-    if late.is_empty() {
-        return Ok(());
-    }
-    let keys = Vec::from_iter(late.iter().map(|index| keys[*index].clone()));
-    // They are read again, since a rollback may have freed their timestamps for other batches.
-    let read_again = Box::pin(async {
-        let pin = client.take_snapshot().await?;
-        client.note_applied(pin.snapshot.timestamp);
-        let mut found = newest(&client.db, &keys).await?;
-        go_back(&client.db, &keys, &mut found, pin.snapshot.timestamp).await?;
-        pin.check().await.map(|()| found)
-    });
-    late.into_iter().zip(read_again.await?).for_each(|(index, found)| versions[index] = found);
-    Ok(())
-}
-
-/// The values of keys at a snapshot, or their newest values, given their newest versions.
+/// The values of keys at a snapshot, given their newest versions.
 pub async fn resolve(
     db: &Database,
     keys: &[Bytes],
     mut versions: Vec<Option<Version>>,
-    at: Option<&Pin>,
-) -> Result<Vec<Option<Bytes>>> {
-    if let Some(pin) = at {
-        let timestamp = pin.snapshot.timestamp;
-        if versions.iter().flatten().any(|version| version.timestamp > timestamp) {
-            go_back(db, keys, &mut versions, timestamp).await?;
-        }
-        pin.check().await?;
+    pin: &Pin,
+) -> Result<Vec<Value>> {
+    let timestamp = pin.snapshot.timestamp;
+    if versions.iter().flatten().any(|version| version.timestamp > timestamp) {
+        go_back(db, keys, &mut versions, timestamp).await?;
     }
-    Ok(versions.into_iter().map(|version| version?.value).collect())
+    let value = |Version { timestamp, value, .. }| Value { timestamp, bytes: value };
+    Ok(versions.into_iter().map(|version| version.map(value).unwrap_or_default()).collect())
 }
 
 fn go_back<'a>(

@@ -4,7 +4,7 @@
 //! exclusively, and the manager can tell where in a range the first such lock is.
 
 use crate::message::{Reply, Request, Target};
-use crate::{Direction, Error, Mode, Result, Transaction, Wait, layout};
+use crate::{Direction, Error, Mode, Result, Transaction, Wait, layout, snapshots};
 use base::KeyRange;
 
 /// What the manager knew about some ranges at one instant.
@@ -27,8 +27,10 @@ impl Writers {
         let (session, backward) = (txn.session(), direction == Direction::Backward);
         let (session_id, stored) = (session.id(), ranges.iter().map(layout::data_range).collect());
         let request = Request::FindWriter { session: session_id, ranges: stored, backward };
-        match session.client.call(request).await? {
+        txn.take_deferred_locks().await?;
+        match snapshots::call(&session.client, (request, None)).await? {
             Reply::Writer { timestamp, first } => {
+                txn.note_writers();
                 let first = first.map(|(at, range)| (at as usize, layout::plain_range(&range)));
                 Ok(Writers { first, timestamp })
             }

@@ -195,6 +195,8 @@ fn start(context: &Context) -> Result<Started, String> {
         feed_retention,
         cache_bytes: context.settings().number("row_cache_bytes") as usize,
         range_cache_bytes: context.settings().number("range_cache_bytes") as usize,
+        tail_bytes: (context.resources().usage().budget_bytes / 8).min(64 << 20),
+        resources: context.resources().clone(),
         spill_directory: Some(context.directory_path().join("spill")),
         ..Default::default()
     };

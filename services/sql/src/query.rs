@@ -3,6 +3,9 @@
 //! A statement is planned with the catalog that the session has, which may be stale. It then takes
 //! its metadata locks or its snapshot, whose answers carry the catalog's version. If that is newer,
 //! the statement is planned again. So it needs no request of its own to be sure of the catalog.
+//!
+//! A plain write in autocommit goes further at its first attempt: its metadata locks travel with its
+//! first row lock. If they would have to wait, or if the catalog is newer, it is run again.
 
 use crate::builtins::gtids;
 use crate::catalog::metadata_lock;
@@ -19,7 +22,7 @@ use sql_types::{Context, Error, Result, Type, Value};
 use std::sync::Arc;
 
 /// How often a statement outside of a transaction is run if it loses a deadlock or its locks.
-const ATTEMPTS: u32 = 4;
+const ATTEMPTS: u32 = 5;
 
 /// Runs a statement without parameters, and forgets its plan.
 pub async fn run_once(
@@ -83,7 +86,10 @@ pub async fn run(
             continue;
         }
         let (mut scope, epoch) = (enter(session, plan)?, session.plan_epoch);
+        let can_repeat =
+            scope.is_autocommit() && plan.columns().is_none() && !statement.assigns_variables();
         let is_autocommit = scope.is_autocommit();
+        scope.defers_locks = can_repeat && attempt == 1 && is_plain_write(plan);
         let result =
             match open_tables(session, &mut scope, plan.tables(), plan.writes(), *read_catalog)
                 .await
@@ -107,15 +113,15 @@ pub async fn run(
                 }
                 Err(error) => Err(error),
             };
+        // Without those locks, an error may be due to an outdated definition.
+        let result = scope.txn.take_deferred_locks().await.map_err(store_error).and(result);
         let mut outcome = match session.transactions.leave(scope, result).await {
             // No row has been sent, so the client cannot have acted on anything. A statement that
             // has changed its session's variables or locks would do so twice.
             Err(error)
                 if error.is_deadlock()
                     && session.plan_epoch == epoch
-                    && is_autocommit
-                    && plan.columns().is_none()
-                    && !statement.assigns_variables()
+                    && can_repeat
                     && session.locks.named_count() == named_locks
                     && attempt < ATTEMPTS =>
             {
@@ -205,6 +211,15 @@ pub async fn open_tables(
         session.locks.fence(&scope.txn);
     }
     check_snapshot(session, scope, tables).await.map(|()| true)
+}
+
+/// Whether a plan changes only stored tables, and runs no program.
+fn is_plain_write(plan: &Plan) -> bool {
+    let is_stored = |table: &Table| table.kind == TableKind::Stored && !table.temporary;
+    plan.writes()
+        && !plan.calls_functions()
+        && !plan.may_run_programs()
+        && plan.tables().iter().all(|(table, _)| is_stored(table))
 }
 
 /// A transaction that has the locks of a statement's tables does not hear of a new catalog.
@@ -313,6 +328,9 @@ async fn lock_definitions(
     let locks: Vec<_> = names.iter().map(|name| metadata_lock(name)).collect();
     let locks: Vec<_> =
         locks.iter().map(Vec::as_slice).chain(writes.then_some(WRITERS_LOCK)).collect();
+    if scope.defers_locks {
+        return scope.txn.defer_locks(&locks, session.catalog.version).map_err(store_error);
+    }
     let locked = scope.txn.lock_names(&locks, Mode::Shared, wait);
     session.process.set_state("Waiting for table metadata lock");
     session.process.interruptible(locked).await?.map_err(store_error)?;

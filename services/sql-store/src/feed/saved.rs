@@ -3,8 +3,10 @@
 use super::entry::{Chunks, Home};
 use super::runs::{self, ENTRIES_IN_RUN, Indexed, Place, Run};
 use crate::lanes::{self, LANES, Lane, Recovered};
-use crate::layout::{self, FEED, FeedChunk, Field, HEAD, Head, RUNS};
-use crate::{FeedEntry, Snapshot};
+use crate::layout::{
+    self, FEED, FeedChunk, Field, HEAD, Head, KeyWrite, RUNS, TENURE, Tenure, Version,
+};
+use crate::{FeedEntry, KeyRange, Snapshot};
 use base::codec::DecodeError;
 use bytes::Bytes;
 use kit::cli::report::{Exit, Failed};
@@ -28,6 +30,32 @@ impl Snapshot {
         // The rows of the catalog are read as they lie, so no change of it may be left to roll back.
         let is_clean = abandoned.iter().flat_map(|it| &it.commits).all(|it| !it.changes_catalog);
         Ok((head.applied, head.pending.is_none() && head.reserved.is_empty() && is_clean))
+    }
+
+    /// The newest values that saved rows have for the keys with a prefix, with their redo records.
+    pub fn saved_values(rows: Scan<'_>, prefix: &[u8]) -> Result<Vec<Bytes>, Failed> {
+        let (stored, mut newest) =
+            (layout::data_range(&KeyRange::of_prefix(prefix)), BTreeMap::new());
+        rows(&stored.start, &stored.end.unwrap_or_default(), &mut |key, version| {
+            newest.insert(key.slice(1..), (0, Version::decode(version).map_err(unreadable)?.value));
+            Ok(())
+        })?;
+        let applier = read::<Tenure>(rows, TENURE.as_bytes())?.and_then(|tenure| tenure.applier);
+        for (applied, (from, until)) in applier.iter().cycle().zip(lanes::redo_ranges()) {
+            rows(&from, &until, &mut |key, redo| {
+                let timestamp = lanes::redo_timestamp(&key).map_err(unreadable)?;
+                for (key, value) in Vec::<KeyWrite>::decode(redo).map_err(unreadable)? {
+                    if key.starts_with(prefix)
+                        && applied.positions.of(&key) < timestamp
+                        && newest.get(&key).is_none_or(|(other, _)| *other <= timestamp)
+                    {
+                        newest.insert(key, (timestamp, value));
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(newest.into_values().filter_map(|(_, value)| value).collect())
     }
 }
 

@@ -7,10 +7,10 @@
 //! for `resolve_timeout`, so that it can still learn the outcomes of its commits.
 //! The horizon is stored before anything below it is deleted.
 
-use super::{Manager, replaced};
+use super::{Manager, change_tenure};
 use crate::lanes::{self, Traces};
 use crate::layout::{
-    self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, TENURE, Tenure, Version,
+    self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, Version,
 };
 use crate::{Error, Result, feed};
 use base::KeyRange;
@@ -75,29 +75,26 @@ fn raise_horizon(manager: &Manager, aged: u64) -> u64 {
 
 /// Returns whether all garbage up to the horizon is gone.
 async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
-    let (db, epoch) = (&manager.db, manager.epoch);
-    db.transact(|txn| async move {
-        let stored = txn.get(&BUCKET, TENURE).await?.map(Tenure::decode).transpose()?;
-        let stored = stored.filter(|stored| stored.epoch == epoch).ok_or_else(replaced)?;
-        if stored.horizon < horizon {
-            txn.set(&BUCKET, TENURE, Tenure { epoch, horizon }.encode());
-        }
-        Ok::<(), Error>(())
-    })
-    .await?;
+    let db = &manager.db;
+    change_tenure(manager, |tenure| tenure.horizon = tenure.horizon.max(horizon)).await?;
     let mut batches = layout::numbered_range(BATCHES, 0, horizon + 1).limit(64);
     loop {
         let page = db.range(&BUCKET, &batches).await?;
         let Some((last, _)) = page.last() else { break };
         batches = batches.after(last.clone());
-        collect_batches(db, page).await?;
+        manager.metrics.keys.add(collect_batches(db, page).await?);
     }
     // A large table takes many rounds, so that versions are collected in between.
-    let until = db.now() + manager.options.client_timeout;
+    let (until, mut is_complete) = (db.now() + manager.options.client_timeout, true);
     for (key, range) in
         db.range(&BUCKET, &layout::numbered_range(DESTROYED, 0, horizon + 1)).await?
     {
         let mut rest = KeyRange::decode(range)?;
+        // The applier would bring deleted keys back.
+        if manager.state().redo.applied().least_in(&rest) < layout::number_in(&key, 0)? {
+            is_complete = false;
+            continue;
+        }
         while let Some(last) = delete_page(db, layout::stored_range(&rest)).await? {
             rest.start = last.slice(1..);
             if db.now() > until {
@@ -107,10 +104,11 @@ async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
         }
         db.delete(&BUCKET, key).await?;
     }
-    Ok(true)
+    Ok(is_complete)
 }
 
-async fn collect_batches(db: &Database, records: Vec<(Bytes, Bytes)>) -> Result<()> {
+/// Returns the number of keys that it has deleted.
+async fn collect_batches(db: &Database, records: Vec<(Bytes, Bytes)>) -> Result<u64> {
     let mut garbage = Garbage::default();
     for (record_key, record) in records {
         let BatchRecord { replaced, lanes, .. } = BatchRecord::decode(record)?;
@@ -123,7 +121,7 @@ async fn collect_batches(db: &Database, records: Vec<(Bytes, Bytes)>) -> Result<
         let timestamp = layout::number_in(&record_key, 0)?;
         garbage.add(db, record_key, timestamp, replaced).await?;
     }
-    garbage.delete(db).await
+    garbage.delete(db).await.map(|()| garbage.deleted)
 }
 
 #[derive(Default)]
@@ -131,6 +129,7 @@ struct Garbage {
     /// A record comes after all that it lists.
     keys: Vec<Bytes>,
     tombstones: Vec<(Bytes, u64)>,
+    deleted: u64,
 }
 
 impl Garbage {
@@ -151,7 +150,8 @@ impl Garbage {
     }
 
     async fn delete(&mut self, db: &Database) -> Result<()> {
-        let Garbage { keys, tombstones } = std::mem::take(self);
+        let Garbage { keys, tombstones, deleted } = std::mem::take(self);
+        self.deleted = deleted + (keys.len() + tombstones.len()) as u64;
         for piece in tombstones.chunks(KEYS_IN_WRITE) {
             if let Err(error) = delete_tombstones(db, piece).await {
                 let Error::Internal(_) = error else { return Err(error) };

@@ -7,8 +7,7 @@ use super::spilled::Outlines;
 use crate::layout::HolderId;
 use crate::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::message::{
-    Admission, BranchStep, Claim, Heartbeat, Intent, LockOutcome, LockRequest, SessionId, Target,
-    Ticket,
+    BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, NodeState, SessionId, Target, Ticket,
 };
 use crate::nodes::{Report, Reported};
 use crate::spill::locks::Outline;
@@ -41,6 +40,19 @@ pub struct Holders {
     waiting: Gauge,
 }
 
+/// Whether a holder may commit.
+pub enum Admission {
+    Admitted,
+    /// An earlier copy of the request has been admitted.
+    UnderWay,
+    /// Another commit of its session must end first, since locks do not keep them apart.
+    Postponed,
+    /// A lock that it requires is lost.
+    Lost,
+    /// It is gone, so it has lost its locks or has committed before.
+    Unknown,
+}
+
 struct Holder {
     ticket: Ticket,
     session: u64,
@@ -69,7 +81,11 @@ enum Phase {
 struct Client {
     heard_at: Duration,
     heartbeat: u64,
+    /// The heartbeats up to this one know nothing of the last snapshot that it was given.
+    heartbeat_before_snapshot: u64,
     oldest_snapshot: Option<u64>,
+    /// It has been sent the tail up to this timestamp.
+    sent_until: u64,
     /// What was applied at its last two heartbeats, unless it has nothing open. It knows of the
     /// first, so it asks for no outcome of a commit before that.
     applied: Option<(u64, u64)>,
@@ -197,6 +213,28 @@ impl Holders {
         self.holders.get(&claim.holder).is_some_and(|holder| Some(holder.ticket) == claim.ticket)
     }
 
+    /// Whether a claim is valid, and its holder has not begun to commit.
+    pub fn is_open(&self, claim: &Claim) -> bool {
+        self.is_valid(claim) && self.holders[&claim.holder].phase == Phase::Open
+    }
+
+    /// Keeps a snapshot for a node until it reports it. Returns how far it has been sent the tail.
+    pub fn note_snapshot(&mut self, node: NodeState, timestamp: u64, now: Duration) -> &mut u64 {
+        let client = self.note_open(node.client, timestamp, now);
+        client.oldest_snapshot.get_or_insert(timestamp);
+        client.heartbeat_before_snapshot = client.heartbeat_before_snapshot.max(node.heartbeat);
+        &mut client.sent_until
+    }
+
+    /// Grants locks of an admitted holder, up to the first that would have to wait.
+    pub fn try_lock(&mut self, claim: &Claim, targets: &[Target], mode: Mode) -> bool {
+        self.table.try_acquire(
+            Owner { holder: claim.holder, session: claim.session },
+            targets,
+            mode,
+        )
+    }
+
     pub fn exists(&self, holder: HolderId) -> bool {
         self.holders.contains_key(&holder)
     }
@@ -253,9 +291,14 @@ impl Holders {
         requires: &[Claim],
         branch: Option<&BranchStep>,
     ) -> Admission {
-        // The holder is also gone if an earlier copy of this request has committed.
-        if !self.is_valid(claim) || self.holders[&claim.holder].phase != Phase::Open {
-            return Admission::Unknown;
+        let session = (claim.holder.client, claim.session);
+        match self.holders.get(&claim.holder).filter(|_| self.is_valid(claim)).map(|it| it.phase) {
+            None | Some(Phase::Failed) => return Admission::Unknown,
+            Some(Phase::Committing) => return Admission::UnderWay,
+            Some(Phase::Open) => {}
+        }
+        if self.committing.range((session, 0)..=(session, u64::MAX)).next().is_some() {
+            return Admission::Postponed;
         }
         self.table.cancel_any(claim.holder);
         self.wake();
@@ -270,26 +313,6 @@ impl Holders {
             self.change_phase(claim.holder, Phase::Open, Phase::Failed);
             Admission::Lost
         }
-    }
-
-    /// The same for a commit in a batch. Locks do not keep the commits of one session apart.
-    pub fn admit_commit(&mut self, Intent { claim, requires, branch, .. }: &Intent) -> Admission {
-        let session = (claim.holder.client, claim.session);
-        match self.committing.range((session, 0)..=(session, u64::MAX)).next() {
-            Some(_) if self.is_valid(claim) => Admission::Postponed,
-            _ => self.begin_commit(claim, requires, branch.as_ref()),
-        }
-    }
-
-    /// Whether a holder exists, and belongs to the session of a claim.
-    pub fn shares_session(&self, id: HolderId, claim: &Claim) -> bool {
-        let session = self.holders.get(&id).map(|holder| (id.client, holder.session));
-        session == Some((claim.holder.client, claim.session))
-    }
-
-    /// Its commit has not happened, and may be tried again.
-    pub fn reopen(&mut self, id: HolderId) {
-        self.change_phase(id, Phase::Committing, Phase::Open);
     }
 
     pub fn fail_commit(&mut self, id: HolderId) {
@@ -369,11 +392,15 @@ impl Holders {
         if heartbeat.sequence <= client.heartbeat {
             return;
         }
-        let Heartbeat { sequence, oldest_snapshot, .. } = *heartbeat;
+        let Heartbeat { sequence, mut oldest_snapshot, .. } = *heartbeat;
+        if sequence <= client.heartbeat_before_snapshot {
+            oldest_snapshot = oldest_snapshot.or(client.oldest_snapshot);
+        }
         let is_open = oldest_snapshot.is_some() || !heartbeat.holders.is_empty();
         let before = client.applied.map_or(applied, |(_, last)| last);
         let applied = is_open.then_some((before, applied));
-        *client = Client { heard_at: now, heartbeat: sequence, oldest_snapshot, applied };
+        *client =
+            Client { heard_at: now, heartbeat: sequence, oldest_snapshot, applied, ..*client };
         for (holder, number) in &heartbeat.cancelled {
             self.cancel(HolderId { client: heartbeat.client, number: *holder }, *number);
         }
@@ -416,6 +443,11 @@ impl Holders {
     pub fn oldest_needed(&self) -> Option<u64> {
         let needed = |it: &Client| [it.oldest_snapshot, it.applied.map(|(first, _)| first)];
         self.clients.values().flat_map(needed).flatten().min()
+    }
+
+    /// The oldest snapshot that a node has reported, or has been given since.
+    pub fn oldest_snapshot(&self) -> Option<u64> {
+        self.clients.values().filter_map(|client| client.oldest_snapshot).min()
     }
 
     /// Frees the memory of some released locks, and returns whether any are left.
@@ -470,10 +502,11 @@ impl Holders {
         Listed { holders, is_partial }
     }
 
-    fn note_open(&mut self, client: u64, applied: u64, now: Duration) {
+    fn note_open(&mut self, client: u64, applied: u64, now: Duration) -> &mut Client {
         let client = self.clients.entry(client).or_default();
         client.heard_at = now;
         client.applied.get_or_insert((applied, applied));
+        client
     }
 
     fn new_holder(&mut self, claim: &Claim, created_at: Duration) -> Holder {

@@ -4,19 +4,17 @@
 use super::Manager;
 use super::writer::Replaced;
 use crate::layout::{self, Head, Progress, RESERVED_STRIDE, Reserved, Staged};
-use crate::message::Reply;
+use crate::message::{CommitRequest, Reply};
 use crate::{Error, Options};
 use std::sync::Arc;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 
 /// A transaction that has a reserved timestamp.
-#[derive(Default)]
 pub struct Large {
+    pub request: CommitRequest,
     pub is_written: bool,
     /// Notified when its node has ended its steps.
     pub node_is_done: Arc<Notify>,
-    /// The call that waits for its publication.
-    pub caller: Option<oneshot::Sender<Reply>>,
 }
 
 /// Timestamps are published in order. The distance grows with the square of the size, so the stream
@@ -48,15 +46,14 @@ pub async fn await_node(manager: &Manager, reserved: Reserved, is_done: &Notify)
 
 /// Takes the rest of a transaction's steps over from its node, and waits for its publication.
 pub async fn publish(manager: &Manager, timestamp: u64) -> Reply {
-    let (caller, answer) = oneshot::channel();
-    match manager.state().large.get_mut(&timestamp) {
-        Some(large) => {
-            large.caller = Some(caller);
-            large.node_is_done.notify_one();
-        }
-        // Its outcome is in the records.
-        None => return Reply::Lost,
-    }
+    let answer = {
+        let mut state = manager.state();
+        // If it is gone, its outcome is in the records.
+        let Some(large) = state.large.get(&timestamp) else { return Reply::Lost };
+        large.node_is_done.notify_one();
+        let holder = large.request.claim.holder;
+        state.await_answer(holder)
+    };
     let answer = manager.db.within(manager.options.tick(), answer).await;
     answer.and_then(Result::ok).unwrap_or(Reply::Waiting)
 }

@@ -65,6 +65,14 @@ impl LockTable {
         LockOutcome::Granted { skipped }
     }
 
+    /// Grants targets up to the first that would have to wait, and returns whether that is all.
+    pub fn try_acquire(&mut self, owner: Owner, targets: &[Target], mode: Mode) -> bool {
+        targets.iter().all(|target| {
+            let is_free = !self.is_blocked(owner, target, mode, self.queue.len());
+            is_free.then(|| self.granted.add(owner, target.clone(), mode)).is_some()
+        })
+    }
+
     /// Takes a request out of the queue, and returns whether it was there.
     pub fn cancel(&mut self, holder: HolderId, number: u64) -> bool {
         let before = self.queue.len();

@@ -1,58 +1,64 @@
-//! The transaction manager. It hands out snapshots, locks, ids and timestamps from memory.
+//! The transaction manager. It hands out snapshots, locks, ids and timestamps from memory, and
+//! writes the commits.
 //!
 //! A manager begins by raising the epoch in the bucket and fencing the lanes, after which no write
-//! that its predecessor has begun or allowed can succeed. It then takes over the large transactions
-//! that were left half applied and the locks that the nodes report, and waits until its
-//! predecessor's lease has ended.
+//! that its predecessor has begun or allowed can succeed. It then reads the redo records, takes over
+//! the large transactions that were left half applied and the locks that the nodes report, and waits
+//! until its predecessor's lease has ended.
 //! Safety rests on this, not on the election.
 
-mod batches;
+mod applier;
 pub mod collector;
-mod earlier;
+mod commits;
 mod expiry;
+mod fences;
 mod granted;
 mod holders;
 mod inherited;
 mod intervals;
+mod journal;
 mod large;
 mod locks;
+mod metrics;
 mod outcomes;
+mod pending;
 mod reclaim;
 mod recovery;
+mod redo;
 mod roster;
-mod sequencer;
 mod spilled;
 mod succession;
 mod writer;
 
-use crate::cache::{RecentWrites, shortened};
+pub use metrics::Metrics;
+
 use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
 use crate::message::{
-    Admission, Claim, CommitRequest, CounterChange, LockOutcome, LockRequest, Newest, OnConflict,
+    Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, NodeState, OnConflict, Reading,
     Reply, Request, SessionId, Target,
 };
 use crate::queue::Filled;
 use crate::signal::Stop;
 use crate::steps::Steps;
-use crate::{Error, Mode, Options, Result, Snapshot, locked};
+use crate::{Error, Mode, Options, Result, Snapshot, locked, previous};
+use applier::Applier;
 use base::KeyRange;
 use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::Peers;
 use holders::Holders;
-use kit::metrics::{Counter, Gauge, Registry};
+use journal::{Journal, Queued};
 use kit::resources::tasks::contain;
 use kit::restore::UNFINISHED;
 use large::Large;
+use redo::RedoLog;
 use roster::Roster;
-use sequencer::Sequencer;
 use spilled::Wanted;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
-use writer::Queued;
 
 pub struct Manager {
     db: Database,
@@ -67,8 +73,10 @@ pub struct Manager {
     /// Wakes the writer.
     head_due: Notify,
     head_stored: Notify,
-    /// Wakes the watch of the batches.
-    batch_begun: Notify,
+    journal_due: Notify,
+    applier_due: Notify,
+    /// Held during a write that publishes a timestamp.
+    publishing: tokio::sync::Mutex<()>,
     commit_applied: Notify,
     /// Wakes the watch of the queues.
     pub queue_filled: Notify,
@@ -82,9 +90,9 @@ struct State {
     stored: Snapshot,
     /// The time of the last commit.
     time_ms: u64,
-    recent_writes: RecentWrites,
-    /// Present once the lanes are open.
-    sequencer: Option<Sequencer>,
+    journal: Journal,
+    redo: RedoLog,
+    applier: Applier,
     /// No snapshot before this timestamp is promised any more. It is ahead of the stored one.
     horizon: u64,
     lease_until: Duration,
@@ -92,60 +100,15 @@ struct State {
     counters: BTreeMap<Bytes, u64>,
     /// The counters that must be stored with the next head.
     changed_counters: BTreeSet<Bytes>,
-    /// The commits that go through the writer.
-    commits: VecDeque<Queued>,
+    /// The calls that wait for a commit.
+    callers: BTreeMap<HolderId, oneshot::Sender<Reply>>,
+    /// The large transactions that have no timestamp yet.
+    large_queue: VecDeque<Queued>,
     /// By their reserved timestamps.
     large: BTreeMap<u64, Large>,
     /// Whether a call waits for the head to catch up.
     wants_head: bool,
-    /// Whether a node waits for the lanes to be opened.
-    wants_lanes: bool,
     filled: Filled,
-}
-
-#[derive(Clone)]
-pub struct Metrics {
-    commits: Counter,
-    batches: Counter,
-    fenced: Counter,
-    lock_waits: Counter,
-    waiting: Gauge,
-    deadlocks: Counter,
-    takeovers: Counter,
-    reclaimed: Counter,
-}
-
-impl Metrics {
-    pub fn new(registry: &Registry) -> Metrics {
-        let counter = |name, help| registry.counter(name, help, &[]);
-        Metrics {
-            commits: counter(
-                "underpin_sql_commits_total",
-                "Transactions that this node published as the transaction manager",
-            ),
-            batches: counter("underpin_sql_commit_batches_total", "Batches of those commits"),
-            fenced: counter(
-                "underpin_sql_fenced_batches_total",
-                "Batches that failed or were late, and whose commits were tried again",
-            ),
-            lock_waits: counter("underpin_sql_lock_waits_total", "Times a lock was waited for"),
-            waiting: registry.gauge(
-                "underpin_sql_lock_waiters",
-                "Lock requests that wait now",
-                &[],
-            ),
-            deadlocks: counter("underpin_sql_deadlocks_total", "Deadlocks that were found"),
-            takeovers: counter(
-                "underpin_sql_manager_takeovers_total",
-                "Times this node became the transaction manager",
-            ),
-            reclaimed: counter(
-                "underpin_sql_reclaimed_lock_holders_total",
-                "Transactions and named locks that kept their locks when this node became the \
-                 transaction manager",
-            ),
-        }
-    }
 }
 
 impl Manager {
@@ -161,32 +124,35 @@ impl Manager {
         let (mut head, tenure, mut roster) = raise_epoch(&db).await?;
         let predecessor_ends = succession::predecessor_ends(&db, &options, head.epoch).await;
         metrics.takeovers.add(1);
-        let mut sequencer = None;
         if head.issued.is_some() {
             head = recovery::recover(&db, head.epoch).await?;
-            let versions = recovery::versions(&db, head.epoch).await?;
-            let mut new = Sequencer::new(head.applied.timestamp, versions, options.cache_bytes);
-            head.reserved.iter().for_each(|reserved| new.reserve(reserved.timestamp));
-            sequencer = Some(new);
         }
+        let (published, mut applier) = (head.applied.timestamp, Applier::default());
+        let (mut redo, mut writing) = (RedoLog::empty(published), Vec::new());
+        if let Some(stored) = tenure.applier {
+            (applier.is_started, applier.floor, writing) =
+                (true, stored.floor.min(published), stored.writing);
+            redo = RedoLog::recover(&db, published, &stored.positions).await?;
+        }
+        // The predecessor may have written a part of a large transaction.
+        head.pending.iter().for_each(|pending| redo.miss(pending.target.timestamp));
+        let reserved = head.reserved.iter().map(|reserved| reserved.timestamp).collect();
         let state = State {
             applied: head.applied,
             stored: head.applied,
             time_ms: 0,
-            // The predecessor may have written a part of a large transaction.
-            recent_writes: RecentWrites::after(
-                head.applied.timestamp + u64::from(head.pending.is_some()),
-            ),
-            sequencer,
+            journal: Journal { reserved, ..Journal::default() },
+            redo,
+            applier,
             horizon: tenure.horizon,
             lease_until: Duration::ZERO,
             holders: Holders::new(head.epoch, metrics.waiting.clone()),
             counters: BTreeMap::new(),
             changed_counters: BTreeSet::new(),
-            commits: VecDeque::new(),
+            callers: BTreeMap::new(),
+            large_queue: VecDeque::new(),
             large: BTreeMap::new(),
             wants_head: false,
-            wants_lanes: false,
             filled: Filled::default(),
         };
         let manager = Arc::new(Manager {
@@ -200,7 +166,9 @@ impl Manager {
             steps: Steps::default(),
             head_due: Notify::new(),
             head_stored: Notify::new(),
-            batch_begun: Notify::new(),
+            journal_due: Notify::new(),
+            applier_due: Notify::new(),
+            publishing: tokio::sync::Mutex::default(),
             commit_applied: Notify::new(),
             queue_filled: Notify::new(),
             stop,
@@ -209,13 +177,15 @@ impl Manager {
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
         let (mut reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
         writer.finish_unprotected(&unpublished).await.map_err(|_| replaced())?;
+        let lanes = recovery::versions(&db, manager.epoch).await?;
         for report in &mut reports {
             report.holders.retain(|it| !unpublished.contains_key(&it.claim.holder));
         }
         if manager.epoch == 1 {
             roster.store(&db).await?;
         } else {
-            for (name, locks) in crate::branch::stored_locks(&db).await? {
+            let recent = manager.state().redo.with_prefix(&crate::branch::locks_prefix())?;
+            for (name, locks) in crate::branch::stored_locks(&db, recent).await? {
                 manager.state().holders.restore_branch(name, locks, db.now());
             }
             reclaim::restore(&manager, &mut roster, reports).await?;
@@ -224,8 +194,14 @@ impl Manager {
         writer.inherit(unpublished);
         manager.announce_lease();
         manager.spawn("sql-writer", writer.run());
-        manager.spawn("sql-batches", batches::watch(Arc::clone(&manager)));
+        manager.spawn("sql-journal", journal::run(Arc::clone(&manager), lanes));
         let awaits_nodes = manager.epoch > 1 && !all_reported;
+        if manager.epoch > 1 {
+            let Options { client_timeout, resolve_timeout, .. } = manager.options;
+            let wait = client_timeout + if awaits_nodes { resolve_timeout } else { Duration::ZERO };
+            manager.state().applier.floor_stays_until = db.now() + wait;
+        }
+        manager.spawn("sql-applier", applier::run(Arc::clone(&manager), writing));
         manager.spawn("sql-collector", collector::run(Arc::clone(&manager), awaits_nodes));
         manager.spawn("sql-expiry", expiry::run(Arc::clone(&manager), roster));
         Ok(manager)
@@ -237,14 +213,28 @@ impl Manager {
         if self.confirm().await.is_err() {
             return Reply::NotManager;
         }
-        if let Request::SnapshotWithKeys { since } = request {
-            return self.changes_with_keys(since);
+        self.metrics.calls.add(u64::from(!matches!(request, Request::Heartbeat(_))));
+        let (reader, locks, request) = match request {
+            Request::Snapshot(reader) => return self.updated(reader, None),
+            Request::Reading(reading) => {
+                let Reading { reader, locks, request } = *reading;
+                (Some(reader), locks, request)
+            }
+            request => (None, None, request),
+        };
+        let ignores_tail = reader.is_none() && previous::ignores_tail(&request);
+        let reply = match self.stop.or(Box::pin(self.dispatch(request, locks))).await {
+            Some(reply) => reply.unwrap_or_else(Reply::failed),
+            None => return Reply::Interrupted,
+        };
+        match reader {
+            Some(reader) => self.updated(reader, Some(reply)),
+            None if ignores_tail && self.state().applier.is_started => Reply::WrongVersion,
+            None => reply,
         }
-        let reply = self.stop.or(Box::pin(self.dispatch(request))).await;
-        reply.map_or(Reply::Interrupted, |reply| reply.unwrap_or_else(Reply::failed))
     }
 
-    /// The newest timestamp up to which every write is in the bucket.
+    /// The newest timestamp that is published. The bucket has all messages up to it.
     pub fn published(&self) -> u64 {
         self.state().applied.timestamp
     }
@@ -253,13 +243,19 @@ impl Manager {
         access(&mut self.state().filled)
     }
 
-    async fn dispatch(&self, request: Request) -> Result<Reply> {
+    async fn dispatch(&self, request: Request, locks: Option<DeferredLocks>) -> Result<Reply> {
+        if let Some(DeferredLocks { claim, targets, catalog_version }) = locks
+            && !(self.try_lock(&claim, &targets, Mode::Shared).await
+                && self.state().applied.catalog_version <= catalog_version)
+        {
+            return Ok(Reply::Conflict);
+        }
         Ok(match request {
-            Request::Snapshot { since } => self.changes(since),
-            Request::SnapshotWithKeys { since } => self.changes_with_keys(since),
+            Request::Published { .. } => {
+                Reply::Published { applied: self.state().applied, written: None }
+            }
             Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
             Request::Lock(request) => self.lock(request).await,
-            Request::Versions(keys) => Reply::Versions(self.state().newest(keys.iter())),
             Request::Release(claim) => {
                 let holders = &mut self.state().holders;
                 let was_valid = holders.is_valid(&claim);
@@ -282,20 +278,23 @@ impl Manager {
                 self.load_counter(&name).await?;
                 self.change_counter(&claim, name, change)
             }
+            Request::Submit(submission) => self.submit(*submission, true).await,
             Request::Commit(request) => self.commit(request, false).await,
             Request::Reserve(request) => self.commit(request, true).await,
             Request::Publish(timestamp) => large::publish(self, timestamp).await,
-            Request::BeginBatch(request) => batches::begin(self, request).await,
-            Request::FinishBatch { epoch, timestamp, version } => {
-                batches::finish(self, epoch, timestamp, version).await
-            }
             Request::Resolve { holder, since } => self.resolve(holder, since).await?,
             Request::Heartbeat(heartbeat) => {
                 let mut state = self.state();
                 let applied = state.applied.timestamp;
                 state.holders.heartbeat(&heartbeat, applied, self.db.now());
-                Reply::Heartbeat { applied: state.applied, horizon: state.horizon }
+                let horizon = state.horizon.max(state.applier.floor);
+                Reply::Heartbeat { applied: state.applied, horizon }
             }
+            Request::Snapshot(_) | Request::Reading(_) => Reply::failed("the requests are nested"),
+            Request::SnapshotWithKeys { .. }
+            | Request::Versions(_)
+            | Request::BeginBatch(_)
+            | Request::FinishBatch { .. } => previous::answer(&request, self.state().applied),
         })
     }
 
@@ -322,19 +321,27 @@ impl Manager {
         Ok(())
     }
 
-    fn changes(&self, since: u64) -> Reply {
-        let State { applied, recent_writes, .. } = &*self.state();
-        let written = recent_writes.between(since, applied.timestamp);
-        Reply::Changes { applied: *applied, written }
+    /// Adds what a node's tail lacks to an answer. Many of its requests may be under way, so each
+    /// gets only what none before it has got. A request for nothing else fills any gap.
+    fn updated(&self, reader: NodeState, reply: Option<Reply>) -> Reply {
+        let (now, mut state) = (self.db.now(), self.state());
+        let State { holders, redo, applied, .. } = &mut *state;
+        let sent_until = holders.note_snapshot(reader, applied.timestamp, now);
+        let after = if reply.is_some() { reader.since.max(*sent_until) } else { reader.since };
+        let update = redo.update(after, *applied);
+        *sent_until = update.until.max(*sent_until);
+        Reply::Updated { update, reply: reply.map(Box::new) }
     }
 
-    fn changes_with_keys(&self, since: u64) -> Reply {
-        let state = self.state();
-        let (applied, writes) = (state.applied, &state.recent_writes);
-        let written = writes.between(since, applied.timestamp);
-        let prefixes = writes.prefixes_between(since, applied.timestamp);
-        drop(state);
-        Reply::ChangesWithKeys { applied, written, prefixes: prefixes.map(shortened) }
+    /// Returns whether a holder has got all of some locks without a wait.
+    async fn try_lock(&self, claim: &Claim, targets: &[Target], mode: Mode) -> bool {
+        let session = (claim.holder.client, claim.session);
+        let acquire = |State { holders, applied, .. }: &mut State| {
+            holders.admit(claim, applied.timestamp, self.db.now()).is_some()
+                && holders.try_lock(claim, targets, mode)
+        };
+        let wanted = Wanted { session, targets, mode, backward: false };
+        spilled::with_conflicts(self, wanted, acquire).await == Some(true)
     }
 
     async fn await_feed(&self, sequence: u64, wait_ms: u64) -> Reply {
@@ -385,7 +392,7 @@ impl Manager {
     }
 
     async fn lock(&self, request: LockRequest) -> Reply {
-        let LockRequest { claim, number, on_conflict, mode, reads, .. } = request;
+        let LockRequest { claim, number, on_conflict, mode, .. } = request;
         let (session, began) = ((claim.holder.client, claim.session), self.db.now());
         let targets = request.targets.clone();
         let admit = |State { holders, applied, .. }: &mut State| {
@@ -432,12 +439,7 @@ impl Manager {
         if outcome == LockOutcome::Deadlock {
             self.metrics.deadlocks.add(1);
         }
-        let state = self.state();
-        let versions = match outcome {
-            LockOutcome::Granted { .. } if reads => state.newest(targets.iter().map(Target::start)),
-            _ => Vec::new(),
-        };
-        Reply::Lock { ticket, applied: state.applied, outcome, versions }
+        Reply::Lock { ticket, applied: self.state().applied, outcome, versions: Vec::new() }
     }
 
     async fn load_counter(&self, name: &Bytes) -> Result<u64> {
@@ -463,34 +465,6 @@ impl Manager {
             state.set_counter(name, change.apply(before));
         }
         Reply::Counter { ticket, before }
-    }
-
-    async fn commit(&self, request: CommitRequest, node_writes: bool) -> Reply {
-        // Locks do not keep the commits of one session apart.
-        loop {
-            let published = self.commit_applied.notified();
-            if !self.state().has_batch_of_session(&request.claim) {
-                break;
-            }
-            published.await;
-        }
-        let (caller, receiver) = oneshot::channel();
-        {
-            let mut state = self.state();
-            let CommitRequest { claim, requires, branch, .. } = &request;
-            match state.holders.begin_commit(claim, requires, branch.as_ref()) {
-                Admission::Admitted => {}
-                Admission::Lost => return Reply::Lost,
-                Admission::Postponed | Admission::Unknown => return Reply::Interrupted,
-            }
-            state.commits.push_back(Queued { request, node_writes, caller });
-        }
-        self.head_due.notify_one();
-        // A large transaction takes long. Its caller then asks again.
-        match self.db.within(self.options.tick(), receiver).await {
-            Some(Ok(reply)) => reply,
-            _ => Reply::Interrupted,
-        }
     }
 
     async fn resolve(&self, holder: HolderId, since: u64) -> Result<Reply> {
@@ -532,29 +506,10 @@ impl Manager {
 }
 
 impl State {
-    /// What is known about the newest versions of keys of the bucket.
-    fn newest<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Vec<Newest> {
-        let of = |key: &Bytes| Some(self.sequencer.as_ref()?.last_writes.get(key.get(1..)?));
-        keys.map(|key| of(key).unwrap_or(Newest::Unknown)).collect()
-    }
-
     fn set_counter(&mut self, name: Bytes, last: u64) {
-        self.sequencer.iter_mut().for_each(|it| _ = it.changed_counters.insert(name.clone()));
+        self.journal.changed_counters.insert(name.clone());
         self.changed_counters.insert(name.clone());
         self.counters.insert(name, last);
-    }
-
-    /// The first commit of a store is written without them. It may be all that a reader leaves, and
-    /// a [restore](crate::restore) must still be able to fence such a store by its head.
-    fn can_open_lanes(&self) -> bool {
-        self.applied.timestamp > 0 && self.large.is_empty()
-    }
-
-    fn has_batch_of_session(&self, claim: &Claim) -> bool {
-        let batches = self.sequencer.iter().flat_map(Sequencer::issued);
-        batches
-            .flat_map(|it| &it.lane.commits)
-            .any(|it| self.holders.shares_session(it.holder, claim))
     }
 }
 
@@ -575,6 +530,20 @@ async fn raise_epoch(db: &Database) -> Result<(Head, Tenure, Roster)> {
         Ok((head, tenure, roster))
     })
     .await
+}
+
+/// Changes the stored tenure, if this is still the manager.
+async fn change_tenure(manager: &Manager, change: impl Fn(&mut Tenure)) -> Result<()> {
+    let change = &change;
+    let attempt = |txn: handle::db::Transaction| async move {
+        let stored = txn.get(&BUCKET, TENURE).await?.map(Tenure::decode).transpose()?;
+        let mut tenure = stored.filter(|it| it.epoch == manager.epoch).ok_or_else(replaced)?;
+        change(&mut tenure);
+        txn.set(&BUCKET, TENURE, tenure.encode());
+        Ok(())
+    };
+    manager.metrics.keys.add(1);
+    manager.db.transact(attempt).await
 }
 
 fn silent_holder() -> Reply {

@@ -1,7 +1,7 @@
 //! Takes over the [lanes](crate::lanes) of earlier managers.
 //!
 //! Writing every lane again fences the batches that are still under way. The same write advances
-//! the head over those that are committed. The others are rolled back one by one.
+//! the head over those that are committed. Those that 0.2 left behind a gap are rolled back.
 
 use super::replaced;
 use crate::lanes::{self, Lane, Recovered, Traces};

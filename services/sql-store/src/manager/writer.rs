@@ -1,48 +1,34 @@
 //! Writes the head, one write at a time.
 //!
-//! Once the [lanes](crate::lanes) are open, the head follows the published batches, and a large
-//! transaction is the only commit that passes through here. It commits by a write that names its
-//! staged chunks in the head. Its rows are written [in steps](crate::steps), and a further write of
-//! the head publishes them. If that is interrupted, by a crash or by a backup, the next manager
-//! continues it.
-//!
-//! Until then, the writer also writes the [rows](super::earlier).
+//! The head follows the batches that the [journal](super::journal) has published. A large transaction
+//! commits here, by a write that names its staged chunks in the head. It first waits until the shards
+//! have the earlier versions of its rows. Its rows are written [in steps](crate::steps), and a further
+//! write of the head publishes them. If that is interrupted, by a crash or by a backup, the next
+//! manager continues it.
 
 use super::inherited::{self, StoredLocks};
+use super::journal::Queued;
 use super::large::{self, Large};
-use super::sequencer::Sequencer;
-use super::{Manager, batches, earlier, recovery};
+use super::{Manager, State, pending};
 use crate::Error;
-use crate::batch::{Batch, STEPS_IN_BATCH};
+use crate::batch::Batch;
 use crate::feed::runs::{Part, Run};
 use crate::lanes::{self, Lane, Summary};
 use crate::layout::{
-    self, BATCHES, BUCKET, FEED, FeedChunk, Field, HEAD, Head, HolderId, Progress, Reserved, Staged,
+    self, BATCHES, BUCKET, Field, HEAD, Head, HolderId, Progress, Reserved, Staged,
 };
 use crate::message::{Body, CommitRequest, Reply};
 use crate::staging::Stager;
-use bytes::Bytes;
 use kit::resources::tasks::contain;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::{Notify, oneshot};
-
-/// A commit that waits for the writer.
-pub struct Queued {
-    pub request: CommitRequest,
-    /// Whether its node wants to write the rows of a reserved timestamp.
-    pub node_writes: bool,
-    pub caller: oneshot::Sender<Reply>,
-}
+use tokio::sync::Notify;
 
 pub struct Writer {
     pub(super) manager: Arc<Manager>,
     /// As it is stored.
     pub(super) head: Head,
-    /// The reserved transactions, by timestamp. Each has the later commits of its session, which its
-    /// locks do not keep off its rows.
-    large: BTreeMap<u64, (CommitRequest, Vec<Queued>)>,
 }
 
 pub struct Replaced;
@@ -55,7 +41,7 @@ pub(super) enum Failure {
 
 impl Writer {
     pub fn new(manager: Arc<Manager>, head: Head) -> Writer {
-        Writer { manager, head, large: BTreeMap::new() }
+        Writer { manager, head }
     }
 
     /// Runs until the manager has been replaced.
@@ -68,7 +54,10 @@ impl Writer {
         &mut self,
         stored: &BTreeMap<HolderId, StoredLocks>,
     ) -> Result<(), Replaced> {
-        earlier::finish_pending(self).await?;
+        pending::finish(self).await?;
+        if self.head.issued.is_none() {
+            self.open_lanes().await?;
+        }
         while self.head.reserved.iter().any(|it| !stored.contains_key(&it.holder)) {
             large::write_all(&self.manager, self.head.reserved[0]).await?;
             self.publish().await?;
@@ -89,33 +78,27 @@ impl Writer {
                 branch: None,
             };
             self.manager.state().holders.inherit(record, self.manager.db.now());
-            let node_is_done = self.add_large(reserved, request, None);
+            let node_is_done = self.add_large(reserved, request);
             self.write_rest(reserved, Some(node_is_done));
         }
     }
 
     async fn take_turn(&mut self) -> Result<(), Replaced> {
         let manager = Arc::clone(&self.manager);
-        let (opens_lanes, can_publish) = {
-            let mut state = manager.state();
-            let is_wanted = std::mem::take(&mut state.wants_lanes) && state.sequencer.is_none();
-            let can_publish = state.large.values().next().is_some_and(|first| first.is_written);
-            (is_wanted && state.can_open_lanes(), can_publish)
-        };
-        if opens_lanes {
-            return self.open_lanes().await;
-        } else if can_publish {
+        manager.expire_commits();
+        if manager.state().large.values().next().is_some_and(|first| first.is_written) {
             return self.publish().await;
         }
-        let batch = self.take_batch();
-        if !batch.is_empty() {
-            return self.commit(batch).await;
-        }
-        let (is_behind, is_due) = {
-            let state = manager.state();
-            let is_due = state.sequencer.as_ref().is_some_and(Sequencer::is_head_due);
-            (state.stored != state.applied, is_due || state.wants_head)
+        let (ready, is_behind, is_due) = {
+            let State { large_queue, redo, stored, applied, journal, wants_head, .. } =
+                &mut *manager.state();
+            let ready = large_queue.iter().position(|queued| queued.is_applied(redo));
+            let ready = ready.and_then(|place| large_queue.remove(place));
+            (ready, stored != applied, journal.is_head_due() || *wants_head)
         };
+        if let Some(queued) = ready {
+            return self.commit(queued).await;
+        }
         let woken = manager.head_due.notified();
         if !is_behind {
             woken.await;
@@ -129,90 +112,25 @@ impl Writer {
 
     async fn open_lanes(&mut self) -> Result<(), Replaced> {
         let (mut batch, mut head) = self.next_head();
-        let timestamp = head.applied.timestamp;
-        head.issued = Some(timestamp);
+        head.issued = Some(head.applied.timestamp);
         lanes::keys().for_each(|key| batch.set(key, &Lane::default()));
-        self.write(batch, head).await.map_err(|_| Replaced)?;
-        let Manager { db, options, epoch, .. } = &*self.manager;
-        let versions = recovery::versions(db, *epoch).await.map_err(|_| Replaced)?;
-        let (mut sequencer, mut state) =
-            (Sequencer::new(timestamp, versions, options.cache_bytes), self.manager.state());
-        sequencer.changed_counters.clone_from(&state.changed_counters);
-        state.sequencer = Some(sequencer);
-        self.manager.head_stored.notify_waiters();
-        Ok(())
+        self.write(batch, head).await.map_err(|_| Replaced)
     }
 
-    /// Inline commits from the front of the queue, or a single staged one.
-    fn take_batch(&mut self) -> Vec<Queued> {
-        let next = self.head.applied.timestamp + 1;
-        if self.head.issued.is_none()
-            && self.head.reserved.first().is_some_and(|it| it.timestamp == next)
-        {
-            return Vec::new();
-        }
-        let manager = Arc::clone(&self.manager);
-        let (commits, mut batch) = (&mut manager.state().commits, Vec::new());
-        let mut bytes = 0;
-        while let Some(Queued { request, .. }) = commits.front() {
-            if let Some(later) = self.behind_own_session(request) {
-                later.extend(commits.pop_front());
-                continue;
+    async fn commit(&mut self, queued: Queued) -> Result<(), Replaced> {
+        let (request, time_ms) = (queued.submission.commit, self.manager.read_time().await);
+        match self.reserve(&request, time_ms).await {
+            Ok(reserved) => {
+                let node_is_done = self.add_large(reserved, request);
+                let mut state = self.manager.state();
+                let node = queued.node_writes.then(|| state.callers.remove(&reserved.holder));
+                let is_told =
+                    node.flatten().is_some_and(|it| it.send(Reply::Reserved(reserved)).is_ok());
+                drop(state);
+                self.write_rest(reserved, is_told.then_some(node_is_done));
             }
-            let Body::Inline { writes, events } = &request.body else {
-                batch.extend(batch.is_empty().then(|| commits.pop_front()).flatten());
-                break;
-            };
-            bytes += events.len() + writes.iter().map(crate::buffer::size).sum::<usize>();
-            batch.extend(commits.pop_front());
-            if bytes >= STEPS_IN_BATCH * self.manager.options.step_bytes {
-                break;
-            }
-        }
-        batch
-    }
-
-    /// Where a commit waits if its session has an unpublished one.
-    fn behind_own_session(&mut self, request: &CommitRequest) -> Option<&mut Vec<Queued>> {
-        let session = |it: &CommitRequest| (it.claim.holder.client, it.claim.session);
-        let mut large = self.large.values_mut();
-        large.find(|(first, _)| session(first) == session(request)).map(|(_, later)| later)
-    }
-
-    async fn commit(&mut self, batch: Vec<Queued>) -> Result<(), Replaced> {
-        let time_ms = self.manager.read_time().await;
-        let requests = Vec::from_iter(batch.iter().map(|queued| &queued.request));
-        if let (Body::Inline { .. }, None) = (&requests[0].body, self.head.issued) {
-            match earlier::commit_inline(self, &requests, time_ms).await {
-                Ok(outcomes) => {
-                    for (queued, committed) in batch.into_iter().zip(outcomes) {
-                        self.answer(
-                            queued.request,
-                            Some(queued.caller),
-                            Reply::Committed(committed),
-                        );
-                    }
-                    return Ok(());
-                }
-                Err(Failure::Replaced) => return Err(Replaced),
-                // Small writes can replace large values. One by one and in steps, they fit.
-                Err(Failure::Refused(_)) => {}
-            }
-        }
-        for queued in batch {
-            if let Some(later) = self.behind_own_session(&queued.request) {
-                later.push(queued);
-                continue;
-            }
-            let reply = match self.reserve(&queued.request, time_ms).await {
-                Ok(reserved) => {
-                    self.have_written(reserved, queued);
-                    continue;
-                }
-                Err(Failure::Replaced) => return Err(Replaced),
-                Err(Failure::Refused(why)) => Reply::failed(why),
-            };
-            self.answer(queued.request, Some(queued.caller), reply);
+            Err(Failure::Refused(why)) => self.answer(request, Reply::failed(why)),
+            Err(Failure::Replaced) => return Err(Replaced),
         }
         Ok(())
     }
@@ -227,11 +145,11 @@ impl Writer {
         inherited::store(&self.manager, request).await;
         let timestamp = {
             let mut state = self.manager.state();
-            let last =
-                state.sequencer.as_ref().map_or(state.applied.timestamp, Sequencer::last_issued);
+            // The journal may be writing this one.
+            let last = state.applied.timestamp + 1;
             let timestamp =
                 large::choose_timestamp(&self.head, last, staged, &self.manager.options);
-            state.sequencer.iter_mut().for_each(|it| it.reserve(timestamp));
+            state.journal.reserved.insert(timestamp);
             timestamp
         };
         let (holder, changes_catalog) = (request.claim.holder, request.changes_catalog);
@@ -246,7 +164,7 @@ impl Writer {
             Ok(()) => self.manager.metrics.batches.add(1),
             // After any other failure, it may have been written.
             Err(Failure::Refused(_)) => {
-                self.manager.state().sequencer.iter_mut().for_each(|it| it.cancel(timestamp));
+                self.manager.state().journal.reserved.remove(&timestamp);
                 inherited::discard(&self.manager.db, holder);
             }
             Err(Failure::Replaced) => {}
@@ -254,29 +172,11 @@ impl Writer {
         result.map(|()| reserved)
     }
 
-    /// Has the rows of a reserved transaction written, by its node if that wants to.
-    fn have_written(
-        &mut self,
-        reserved: Reserved,
-        Queued { request, node_writes, caller }: Queued,
-    ) {
-        let mut node = Some(caller);
-        let node_is_done = self.add_large(reserved, request, node.take_if(|_| !node_writes));
-        let is_told = node.is_some_and(|node| node.send(Reply::Reserved(reserved)).is_ok());
-        self.write_rest(reserved, is_told.then_some(node_is_done));
-    }
-
     /// Returns what is notified when the transaction's node has ended its steps.
-    fn add_large(
-        &mut self,
-        reserved: Reserved,
-        request: CommitRequest,
-        caller: Option<oneshot::Sender<Reply>>,
-    ) -> Arc<Notify> {
-        let large = Large { caller, ..Large::default() };
-        let node_is_done = Arc::clone(&large.node_is_done);
+    fn add_large(&self, reserved: Reserved, request: CommitRequest) -> Arc<Notify> {
+        let node_is_done = Arc::new(Notify::new());
+        let large = Large { request, is_written: false, node_is_done: Arc::clone(&node_is_done) };
         self.manager.state().large.insert(reserved.timestamp, large);
-        self.large.insert(reserved.timestamp, (request, Vec::new()));
         node_is_done
     }
 
@@ -305,57 +205,32 @@ impl Writer {
         let manager = Arc::clone(&self.manager);
         let Reserved { holder, timestamp, staged, changes_catalog, time_ms } =
             self.head.reserved[0];
+        let _turn = manager.publishing.lock().await;
         let time_ms = manager.read_time().await.max(time_ms);
-        let time_ms = {
-            let mut state = manager.state();
-            state.sequencer.iter_mut().for_each(|it| it.pass(timestamp));
-            state.time_ms = state.time_ms.max(time_ms);
-            state.time_ms
-        };
-        loop {
-            let published = manager.commit_applied.notified();
-            if !manager.state().sequencer.as_ref().is_some_and(|it| it.has_issued_before(timestamp))
-            {
-                break;
-            }
-            published.await;
-        }
+        manager.state().time_ms = time_ms;
         let (mut batch, mut head) = self.next_head();
         let (mut run, chunks) = (Run::after(&head.applied), staged.event_chunks);
         head.reserved.remove(0);
         head.applied.timestamp = timestamp;
         let commit = Summary { holder, event_bytes: staged.event_bytes, changes_catalog };
         let committed = batch.add_outcome(&commit, &mut head.applied);
-        match (committed.feed_sequence, head.issued) {
-            (None, _) => {}
-            (Some(_), Some(_)) => {
-                run.parts.push(Part::Large { timestamp, time_ms, chunks });
-                run.add_to(&mut batch);
-            }
-            (Some(sequence), None) => {
-                let (offset, events, stored_at) = (run.offset, Bytes::new(), Some(timestamp));
-                let pointer = FeedChunk { offset, time_ms, chunks, events, stored_at };
-                batch.set(layout::numbered(FEED, &[sequence, 0]), &pointer);
-            }
-        }
+        run.parts.extend(committed.feed_sequence.map(|_| Part::Large {
+            timestamp,
+            time_ms,
+            chunks,
+        }));
+        run.add_to(&mut batch);
         batch.writes.push((layout::progress_key(holder), None));
-        {
-            // Nobody has noted which keys it wrote, so the nodes must distrust their whole caches.
-            let mut state = manager.state();
-            state.recent_writes.miss(timestamp);
-            state.sequencer.iter_mut().for_each(|it| it.last_writes.miss(timestamp));
-        }
+        manager.state().redo.miss(timestamp);
         // If even this write is refused, the next manager tries it again.
         self.write(batch, head).await.map_err(|_| Replaced)?;
         inherited::discard(&manager.db, holder);
         self.note_unknown_queues();
-        let caller = manager.state().large.remove(&timestamp).and_then(|large| large.caller);
-        if let Some((request, later)) = self.large.remove(&timestamp) {
-            self.answer(request, caller, Reply::Committed(committed));
-            let commits = &mut manager.state().commits;
-            later.into_iter().rev().for_each(|queued| commits.push_front(queued));
-        }
-        batches::publish(&manager, &mut manager.state());
+        manager.state().journal.reserved.remove(&timestamp);
+        manager.journal_due.notify_one();
+        manager.applier_due.notify_one();
+        let large = manager.state().large.remove(&timestamp);
+        large.into_iter().for_each(|it| self.answer(it.request, Reply::Committed(committed)));
         Ok(())
     }
 
@@ -365,7 +240,7 @@ impl Writer {
         self.manager.queue_filled.notify_one();
     }
 
-    pub(super) async fn staged(&self, request: &CommitRequest) -> crate::Result<Staged> {
+    async fn staged(&self, request: &CommitRequest) -> crate::Result<Staged> {
         let Manager { db, options, .. } = &*self.manager;
         match &request.body {
             Body::Staged(staged) => Ok(*staged),
@@ -378,26 +253,17 @@ impl Writer {
         }
     }
 
-    fn answer(&self, request: CommitRequest, caller: Option<oneshot::Sender<Reply>>, reply: Reply) {
-        let (holder, now) = (request.claim.holder, self.manager.db.now());
-        match reply {
-            Reply::Committed(_) => {
-                self.manager.state().holders.complete_commit(holder, request.branch, now)
-            }
-            _ => self.manager.state().holders.fail_commit(holder),
-        }
-        self.manager.commit_applied.notify_waiters();
+    fn answer(&self, request: CommitRequest, reply: Reply) {
         self.manager.metrics.commits.add(u64::from(matches!(reply, Reply::Committed(_))));
-        // A caller that is gone finds the outcome in the batch record.
-        let _ = caller.map(|caller| caller.send(reply));
+        self.manager.state().answer(request, reply, self.manager.db.now());
+        self.manager.commit_applied.notify_waiters();
     }
 
     /// The head after all that is published, with the records that go with it.
-    pub(super) fn next_head(&self) -> (Batch, Head) {
+    fn next_head(&self) -> (Batch, Head) {
         let (mut head, mut state) = (self.head.clone(), self.manager.state());
         state.wants_head = false;
-        let batch =
-            lanes::fold(&mut head, state.sequencer.as_ref().map_or(&[], Sequencer::unstored));
+        let batch = lanes::fold(&mut head, &state.journal.unstored);
         assert_eq!(head.applied, state.applied, "the head differs from what is published");
         (batch, head)
     }
@@ -406,7 +272,7 @@ impl Writer {
     pub(super) async fn write(&mut self, mut batch: Batch, mut head: Head) -> Result<(), Failure> {
         let names = {
             let mut state = self.manager.state();
-            head.issued = state.sequencer.as_ref().map(Sequencer::last_issued).or(head.issued);
+            head.issued = head.issued.and(Some(head.applied.timestamp));
             for name in &state.changed_counters {
                 let last = state.counters[name];
                 batch.writes.push((layout::counter_key(name), (last > 0).then(|| last.encode())));
@@ -458,7 +324,9 @@ impl Writer {
         if state.applied.timestamp <= after {
             state.applied = head.applied;
         }
-        state.sequencer.iter_mut().for_each(|sequencer| sequencer.note_stored(after));
+        state.journal.unstored.retain(|lane| lane.timestamp > after);
+        self.manager.journal_due.notify_one();
+        self.manager.metrics.keys.add(batch.writes.len() as u64);
         if !batch.queues.is_empty() {
             state.filled.names.extend(batch.queues);
             self.manager.queue_filled.notify_one();

@@ -1,10 +1,9 @@
-//! The batches that the nodes write: late ones, those that a backup cuts through, and their feed.
+//! The batches of commits: late ones, those that a backup cuts through, and their feed.
 
 use crate::clock::{database, run, run_seed, sleep, slow_world, world};
 use crate::process::Process;
-use crate::transactions::{LONG, MINUTE, all, b, get, set, stored};
+use crate::transactions::{LONG, MINUTE, all, b, metric, set, stored};
 use bytes::Bytes;
-use futures_util::FutureExt;
 use handle::Task;
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
@@ -48,12 +47,6 @@ impl Cluster {
             set(&stores[0], "first", None).await;
         }
         Cluster { _network: network, stores, processes, metrics }
-    }
-
-    fn count(&self, node: usize, name: &str) -> u64 {
-        let text = self.metrics[node].text(0);
-        let line = text.lines().find(|line| line.starts_with(name)).unwrap();
-        line.rsplit(' ').next().unwrap().parse().unwrap()
     }
 
     async fn rows(&self) -> Vec<Row> {
@@ -127,14 +120,13 @@ fn replayed(entries: &[FeedEntry]) -> Vec<(Bytes, Bytes)> {
 }
 
 #[test]
-fn each_node_writes_its_own_commits_and_the_head_follows_once_for_many() {
+fn the_head_follows_once_for_many_batches() {
     run(async {
         let cluster = Cluster::start().await;
         for round in 0..100 {
             write(&cluster.stores[1 + round % 2], format!("k{}", round % 7)).await;
         }
-        let written = [0, 1, 2].map(|it| cluster.count(it, "underpin_sql_written_batches_total"));
-        assert_eq!(written, [1, 50, 50]);
+        assert_eq!(metric(&cluster.metrics[0], "underpin_sql_written_batches_total"), 102);
         assert!(stored(cluster.stores[0].database(), "i").await <= 4);
         let entries = feed(&cluster.stores[2]).await;
         assert_eq!(entries.len(), 100);
@@ -151,10 +143,9 @@ fn each_node_writes_its_own_commits_and_the_head_follows_once_for_many() {
 }
 
 #[test]
-fn a_writer_that_pauses_at_any_moment_delays_others_briefly_and_commits_once() {
-    let mut fenced = 0;
+fn a_node_that_pauses_at_any_moment_delays_no_other_and_commits_once() {
     for moment in 0..24 {
-        fenced += run_seed(moment.into(), async move {
+        run_seed(moment.into(), async move {
             let cluster = Cluster::start().await;
             let [one, two, three] = &cluster.stores;
             let late = write(two, "late".into());
@@ -162,7 +153,7 @@ fn a_writer_that_pauses_at_any_moment_delays_others_briefly_and_commits_once() {
             cluster.processes[1].pause(Duration::from_secs(5));
             let began = one.database().now();
             write(three, "other".into()).await;
-            assert!(one.database().now() - began < 400 * MILLISECOND, "moment {moment}");
+            assert!(one.database().now() - began < 40 * MILLISECOND, "moment {moment}");
             let is_in_feed = feed(one).await.len() == 2;
             let row = one.begin(RepeatableRead).get(b"late", View::Newest).await.unwrap();
             assert_eq!(row.is_some(), is_in_feed);
@@ -170,77 +161,50 @@ fn a_writer_that_pauses_at_any_moment_delays_others_briefly_and_commits_once() {
             let entries = feed(one).await;
             assert_eq!(entries.len(), 2);
             assert_eq!(all(&one.begin(RepeatableRead)).await, replayed(&entries));
-            cluster.count(0, "underpin_sql_fenced_batches_total")
         });
     }
-    assert!(fenced > 0);
 }
 
+/// Nodes of 0.2 wrote several batches at once, so their backups can have one.
 #[test]
-fn a_writer_that_is_always_slow_commits_beside_a_fast_one() {
+fn a_batch_behind_a_gap_is_rolled_back() {
     run(async {
         let cluster = Cluster::start().await;
-        let [one, two, three] = &cluster.stores;
-        let (mut slow, mut count) = (write(two, "slow".into()), 1);
-        while (&mut slow).now_or_never().is_none() {
-            cluster.processes[1].pause(1_200 * MILLISECOND);
-            let pause = database().spawn(sleep(1_200 * MILLISECOND + MILLISECOND / 10));
-            write(three, "fast".into()).await;
-            pause.await;
-            count += 1;
+        let timestamp = write(&cluster.stores[0], "k".into()).await.timestamp as u8 + 2;
+        sleep(MINUTE).await;
+        let mut rows = BTreeMap::from_iter(cluster.rows().await);
+        let version = vec![1, timestamp, 1, 1, 1, b'x'];
+        let replaced = rows.insert(b("dk"), version.into()).unwrap();
+        let stamp = [0, 0, 0, 0, 0, 0, 0, timestamp];
+        rows.insert([&b"u\0\x01k"[..], &stamp].concat().into(), replaced);
+        let (traces, lane) = (b"\x01\x01\x01k\0\0", vec![1, timestamp, 9, 1, 1, 1, 0, 0, 0]);
+        rows.insert([&[b'w', timestamp, b'g'][..], &stamp].concat().into(), traces[..].into());
+        rows.insert(vec![b'w', timestamp, b'h'].into(), lane.into());
+        let restored = Saved(rows).restored().await;
+        for _ in 0..3 {
+            set(&restored, "other", None).await;
         }
-        assert_eq!(feed(one).await.len(), count);
-        assert!(cluster.count(0, "underpin_sql_fenced_batches_total") >= 3);
+        assert_eq!(all(&restored.begin(RepeatableRead)).await, [(b("k"), b("1"))]);
+        assert_eq!(stored(restored.database(), "u").await, 0);
     });
 }
 
 #[test]
-fn a_batch_behind_a_gap_is_hidden_and_then_rolled_back_and_its_commit_goes_on() {
-    let mut rollbacks = 0;
-    for moment in 0..24 {
-        rollbacks += run_seed(moment.into(), async move {
-            let cluster = Cluster::start().await;
-            let [one, two, three] = &cluster.stores;
-            write(three, "k".into()).await;
-            let reader = three.begin(RepeatableRead);
-            reader.snapshot().await.unwrap();
-            write(two, "late".into());
-            sleep(moment * MILLISECOND / 2).await;
-            cluster.processes[1].kill();
-            let behind = write(three, "k".into());
-            sleep(100 * MILLISECOND).await;
-            let is_waiting = replayed(&feed(one).await)[0].1 == "1";
-            let seen = three.begin(RepeatableRead).get(b"k", View::Newest).await.unwrap();
-            assert_eq!(seen == Some(b("1")), is_waiting);
-            one.stop();
-            two.stop();
-            let committed = behind.await;
-            let entries = feed(three).await;
-            assert_eq!(committed.feed_sequence, Some(entries.len() as u64));
-            assert_eq!(all(&three.begin(RepeatableRead)).await, replayed(&entries));
-            assert_eq!(get(&reader, "k").await, Some(b("1")));
-            u64::from(is_waiting)
-        });
-    }
-    assert!(rollbacks > 0);
-}
-
-#[test]
-fn a_batch_that_an_earlier_manager_has_allowed_is_not_written_after_the_takeover() {
+fn a_batch_of_a_paused_manager_is_not_written_after_the_takeover() {
     for moment in 0..24 {
         run_seed(moment.into(), async move {
             let cluster = Cluster::start().await;
-            let [one, two, three] = &cluster.stores;
+            let [_, two, three] = &cluster.stores;
             let txn = two.begin(RepeatableRead);
             txn.put(b("late"), b("1")).unwrap();
             txn.append_event(b("late=1")).unwrap();
             let late = two.database().spawn(async move { txn.commit().await });
             sleep(moment * MILLISECOND / 2).await;
-            cluster.processes[1].pause(Duration::from_secs(20));
-            one.stop();
+            cluster.processes[0].pause(Duration::from_secs(20));
             three.begin(RepeatableRead).snapshot().await.unwrap();
             let is_committed = late.await.is_ok();
             write(three, "other".into()).await;
+            sleep(MINUTE).await;
             let entries = feed(three).await;
             assert_eq!(entries.len(), 1 + usize::from(is_committed), "moment {moment}");
             assert_eq!(all(&three.begin(RepeatableRead)).await, replayed(&entries));
@@ -250,6 +214,7 @@ fn a_batch_that_an_earlier_manager_has_allowed_is_not_written_after_the_takeover
 }
 
 /// A backup has every acknowledged commit, and numbers its commits as the original cluster does.
+/// All its rows are still in the redo records.
 #[test]
 fn every_instant_of_concurrent_batches_restores_to_a_prefix_of_the_feed() {
     run(async {
@@ -272,7 +237,7 @@ fn every_instant_of_concurrent_batches_restores_to_a_prefix_of_the_feed() {
         for writer in writers {
             writer.await;
         }
-        let (original, mut rollbacks) = (feed(&cluster.stores[0]).await, 0);
+        let original = feed(&cluster.stores[0]).await;
         let backups = std::mem::take(&mut *backups.lock().unwrap());
         for (acknowledged, rows) in backups {
             let mut saved = Saved(rows.into_iter().collect());
@@ -296,11 +261,10 @@ fn every_instant_of_concurrent_batches_restores_to_a_prefix_of_the_feed() {
             assert_eq!((all(&txn).await, feed(&restored).await), (rows.clone(), entries));
             let ids = rows.iter().map(|(_, id)| str::from_utf8(id).unwrap().parse().unwrap());
             assert!(txn.next_ids(b"ids", 1).await.unwrap() > ids.max().unwrap());
-            let now = restored.database().range(&BUCKET, &Range::prefix("d")).await.unwrap();
-            let before = saved.0.iter().filter(|(key, _)| key[0] == b'd');
-            rollbacks += usize::from(!before.eq(now.iter().map(|(key, value)| (key, value))));
+            let values = Vec::from_iter(rows.into_iter().map(|(_, id)| id));
+            assert_eq!(Snapshot::saved_values(&scan, b"").unwrap(), values);
+            assert!(!saved.0.keys().any(|key| key[0] == b'd'), "the applier has had a round");
             restored.stop();
         }
-        assert!(rollbacks > 0, "no backup had a batch behind a gap");
     });
 }

@@ -44,6 +44,8 @@ impl Run {
             // In half of the runs, nearly all writes and locks are spilled.
             spill_directory: world.random().is_multiple_of(2).then(std::env::temp_dir),
             buffer_bytes: 100,
+            // The smaller tail is often overfull.
+            tail_bytes: [8 << 10, 64 << 20][world.random() as usize % 2],
             key_lock_bytes: 0,
             ..Options::default()
         };

@@ -1,5 +1,6 @@
 //! The store's transactions: beside a map, and in simulated clusters.
 
+mod applier;
 mod batches;
 mod checker;
 mod clock;
@@ -9,6 +10,7 @@ mod isolation;
 mod large;
 mod process;
 mod ranges;
+mod shards;
 mod spilled;
 mod transactions;
 mod workload;

@@ -1,10 +1,11 @@
 //! The cache of ranges beside a map, on nodes that write behind each other's backs.
 
-use crate::clock::{database, run, run_seed};
-use crate::transactions::{b, cluster, set};
+use crate::clock::{database, run, run_seed, sleep};
+use crate::transactions::{MINUTE, b, cluster, get, metric, set};
 use bytes::Bytes;
 use kit::metrics::Registry;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use underpin_sql_store::Direction::{Backward, Forward};
 use underpin_sql_store::Isolation::RepeatableRead;
 use underpin_sql_store::{KeyRange, Options, Store, Transaction, View};
@@ -13,9 +14,8 @@ type Model = BTreeMap<Bytes, Bytes>;
 
 const KEYS: u64 = 3_000;
 
-/// The last keys differ only after the prefix that the manager remembers.
 fn key(number: u64) -> Bytes {
-    b(format!("{}{number:04}", if number < KEYS - 200 { "k".into() } else { "l".repeat(70) }))
+    b(format!("k{number:04}"))
 }
 
 fn between(first: u64, end: u64) -> KeyRange {
@@ -50,20 +50,30 @@ async fn check(txn: &Transaction, model: &Model, draw: impl Fn(u64) -> u64) {
     }
     let scan = txn.scan(range.clone(), direction, View::Snapshot).expecting(1 << draw(10));
     assert!(scan.collect().await.unwrap() == expected, "{range:?}, {direction:?}");
+    let hot = draw(20);
+    assert_eq!(get(txn, &format!("k{hot:04}")).await.as_ref(), model.get(&key(hot)));
 }
 
 #[test]
 fn cached_ranges_agree_with_a_map_at_every_snapshot() {
-    for (seed, range_cache_bytes) in (0..).zip([64 << 20, 100 << 10]) {
+    let sizes = [(64 << 20, 64 << 20), (100 << 10, 64 << 20), (64 << 20, 20_000)];
+    for (seed, (range_cache_bytes, tail_bytes)) in (0..).zip(sizes) {
         run_seed(seed, async move {
-            let options = Options { range_cache_bytes, step_bytes: 150_000, ..Options::default() };
+            let step_bytes = 150_000;
+            let options =
+                Options { range_cache_bytes, tail_bytes, step_bytes, ..Options::default() };
             let (_network, stores) = cluster(options).await;
             let draw = |below: u64| stores[0].database().random() % below;
             let (mut model, mut readers) = (Model::new(), Vec::new());
             for round in 0..120 {
-                // The prefixes of the first kind are shortened. The second is a large transaction.
-                let count = [1_300, 2_600].get(round % 40).copied().unwrap_or_else(|| 1 + draw(3));
-                let value = |_| (draw(KEYS), (draw(5) > 0).then(|| b(round.to_string())));
+                // The second is a large transaction.
+                let count = [1_300, 5_000].get(round % 40).copied().unwrap_or_else(|| 1 + draw(3));
+                let value = |_| {
+                    (
+                        draw([20, KEYS, KEYS][draw(3) as usize]),
+                        (draw(5) > 0).then(|| b(round.to_string())),
+                    )
+                };
                 let writes = (0..count).map(value).collect();
                 write(&stores[draw(3) as usize], writes, &mut model).await;
                 let reader = stores[draw(2) as usize].begin(RepeatableRead);
@@ -75,6 +85,7 @@ fn cached_ranges_agree_with_a_map_at_every_snapshot() {
                     check(reader, model, draw).await;
                 }
                 readers.drain(..readers.len().saturating_sub(8));
+                sleep(Duration::from_secs(draw(4))).await;
             }
         });
     }
@@ -87,12 +98,8 @@ async fn filled(range_cache_bytes: usize) -> (Store, impl Fn(&str) -> u64) {
     let store = Store::new(database(), None, options, &registry);
     let rows = (0..KEYS).map(|number| (number, Some(b("row")))).collect();
     write(&store, rows, &mut Model::new()).await;
-    let metric = move |part: &str| {
-        let text = registry.text(1);
-        let line = text.lines().find(|line| !line.starts_with('#') && line.contains(part));
-        line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap()
-    };
-    (store, metric)
+    sleep(MINUTE).await;
+    (store, move |part: &str| metric(&registry, part))
 }
 
 async fn count(store: &Store, range: KeyRange) -> usize {
@@ -101,7 +108,7 @@ async fn count(store: &Store, range: KeyRange) -> usize {
 }
 
 #[test]
-fn a_write_costs_the_cache_only_the_rows_around_it() {
+fn a_write_updates_the_cached_rows_around_it() {
     run(async {
         let (store, metric) = filled(64 << 20).await;
         assert_eq!(count(&store, between(0, 2_000)).await, 2_000);
@@ -109,9 +116,12 @@ fn a_write_costs_the_cache_only_the_rows_around_it() {
         assert_eq!(count(&store, between(700, 710)).await, 10);
         assert_eq!(metric("\"miss\""), requests);
         set(&store, "k1000", None).await;
-        assert_eq!(count(&store, between(0, 2_000)).await, 1_999);
-        assert_eq!(count(&store, between(990, 1_010)).await, 19);
-        assert_eq!(metric("\"miss\""), requests + 1);
+        for _ in 0..2 {
+            assert_eq!(count(&store, between(0, 2_000)).await, 1_999);
+            assert_eq!(count(&store, between(990, 1_010)).await, 19);
+            sleep(MINUTE).await;
+        }
+        assert_eq!([metric("\"miss\""), metric("tail_bytes")], [requests, 0]);
     });
 }
 

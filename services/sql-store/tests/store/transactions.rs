@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
+use kit::metrics::Registry;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,10 +62,18 @@ pub async fn all(txn: &Transaction) -> Vec<(Bytes, Bytes)> {
     txn.scan(KeyRange::all(), Forward, View::Snapshot).collect().await.unwrap()
 }
 
-/// How many stored keys begin with one of these bytes.
+/// How many stored keys begin with one of these bytes, apart from the applier's fences.
 pub async fn stored(db: &Database, kinds: &str) -> usize {
     let all = db.range(&BUCKET, &Range::prefix("")).await.unwrap();
-    all.iter().filter(|(key, _)| kinds.as_bytes().contains(&key[0])).count()
+    let is_fence = |key: &[u8], value: &[u8]| key[0] == b'd' && value == [1, 0, 0, 0];
+    all.iter().filter(|(key, it)| kinds.as_bytes().contains(&key[0]) && !is_fence(key, it)).count()
+}
+
+/// The value of the first metric whose line contains `part`.
+pub fn metric(registry: &Registry, part: &str) -> u64 {
+    let text = registry.text(1);
+    let line = text.lines().find(|line| !line.starts_with('#') && line.contains(part));
+    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap()
 }
 
 #[test]
@@ -92,9 +101,43 @@ fn a_snapshot_is_taken_at_the_first_read_and_a_locking_read_sees_past_it() {
 }
 
 #[test]
-fn random_reads_writes_and_savepoints_agree_with_a_map() {
+fn deferred_locks_cost_no_call_and_abort_their_transaction_instead_of_waiting() {
     run(async {
-        let store = local();
+        let metrics = Registry::default();
+        let store = Store::new(database(), None, Options::default(), &metrics);
+        let update = async |catalog_version| {
+            let txn = store.begin(RepeatableRead);
+            txn.defer_locks(&[b"table"], catalog_version)?;
+            txn.lock_and_get(&[b("row")], Exclusive, LONG).await?;
+            txn.lock_for_write(&[b("entry")], LONG).await?;
+            ["row", "entry"].into_iter().try_for_each(|key| txn.put(b(key), b("new")))?;
+            txn.commit().await
+        };
+        update(0).await.unwrap();
+        assert_eq!(metric(&metrics, "underpin_sql_manager_calls_total"), 2);
+
+        let (definition, gap) = (store.begin(RepeatableRead), store.begin(RepeatableRead));
+        definition.lock_name(b"table", Exclusive, LONG).await.unwrap();
+        assert!(matches!(update(0).await, Err(Error::Aborted(_))));
+        definition.change_catalog();
+        let version = definition.commit().await.unwrap().timestamp;
+        assert!(matches!(update(0).await, Err(Error::Aborted(_))));
+        gap.lock_range(KeyRange::of_prefix(b"e"), Shared, LONG).await.unwrap();
+        assert!(matches!(update(version).await, Err(Error::Aborted(_))));
+        gap.rollback().await;
+        assert_eq!(update(version).await.unwrap().timestamp, version + 1);
+    });
+}
+
+#[test]
+fn random_reads_writes_and_savepoints_agree_with_a_map() {
+    [2_000, 64 << 20].into_iter().for_each(compare_with_a_map);
+}
+
+fn compare_with_a_map(tail_bytes: usize) {
+    run(async move {
+        let options = Options { tail_bytes, ..Options::default() };
+        let store = Store::new(database(), None, options, &Default::default());
         let draw = |below: u64| store.database().random() % below;
         let (mut committed, mut readers) = (BTreeMap::new(), Vec::new());
         for round in 0..300 {

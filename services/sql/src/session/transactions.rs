@@ -77,6 +77,8 @@ pub struct Scope {
     pub read_only: bool,
     /// Whether the statement calls stored functions, which may write.
     pub calls_functions: bool,
+    /// Whether its metadata locks travel with its first request.
+    pub defers_locks: bool,
     /// Where the statement began, unless it is a transaction by itself.
     savepoint: Option<Savepoint>,
 }
@@ -180,7 +182,13 @@ impl Transactions {
     /// Begins a statement of a program that uses no table, and so needs none of the locks checked.
     pub fn enter_aside(&self) -> Scope {
         let txn = self.store.begin(Isolation::ReadCommitted);
-        Scope { txn, read_only: false, calls_functions: false, savepoint: None }
+        Scope {
+            txn,
+            read_only: false,
+            calls_functions: false,
+            defers_locks: false,
+            savepoint: None,
+        }
     }
 
     /// Begins a statement that uses tables. While autocommit is off, a transaction begins too.
@@ -200,6 +208,7 @@ impl Transactions {
                 txn: txn.clone(),
                 read_only: *read_only,
                 calls_functions: false,
+                defers_locks: false,
                 savepoint,
             };
         }
@@ -211,7 +220,13 @@ impl Transactions {
         let scope = match &self.open {
             Some(Open { txn, read_only, .. }) => {
                 let savepoint = Some(txn.begin_statement());
-                Scope { txn: txn.clone(), read_only: *read_only, calls_functions: false, savepoint }
+                Scope {
+                    txn: txn.clone(),
+                    read_only: *read_only,
+                    calls_functions: false,
+                    defers_locks: false,
+                    savepoint,
+                }
             }
             None => {
                 let isolation = self.next_isolation.unwrap_or(variables.isolation);
@@ -220,6 +235,7 @@ impl Transactions {
                     txn: self.store.begin(isolation),
                     read_only,
                     calls_functions: false,
+                    defers_locks: false,
                     savepoint: None,
                 }
             }

@@ -24,8 +24,6 @@ pub const REPLAY_BUCKET: &Bucket = &replication::replica::BUCKET;
 
 /// How much of a definition a summary shows.
 const STATEMENT_CHARACTERS: usize = 300;
-/// What the store puts before a key to name the row with its newest value.
-const ROW_PREFIX: &[u8] = b"d";
 const POLL: Duration = Duration::from_millis(100);
 
 type Done = Result<(), Failed>;
@@ -71,13 +69,7 @@ pub fn is_continued_by(rows: Scan<'_>, later: Scan<'_>) -> Result<bool, Failed> 
 /// Whether a point has a part of a statement that a restored node would finish by itself, although
 /// the later binlog has it too.
 fn is_altering(rows: Scan<'_>) -> Result<bool, Failed> {
-    let bound = |end: &[u8]| [ROW_PREFIX, stored::ENTRIES, end].concat();
-    let mut found = false;
-    rows(&bound(b""), &bound(b"\xff"), &mut |_, row| {
-        found |= stored::is_unfinished(&row);
-        Ok(())
-    })?;
-    Ok(found)
+    Ok(Snapshot::saved_values(rows, stored::ENTRIES)?.iter().any(|it| stored::is_unfinished(it)))
 }
 
 /// Passes on the rows that make a node apply these transactions.

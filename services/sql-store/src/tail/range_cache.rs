@@ -4,25 +4,19 @@
 //! node keeps what it has read as disjoint [`Block`]s, each with all rows between two keys. They
 //! answer any range within those keys, in either direction.
 //!
-//! With each snapshot, the manager says which keys were written since the node last asked, and the
-//! blocks around them are discarded. So a block that is still here is right for every snapshot from
-//! the one that read it up to the newest that the node has taken.
+//! A block has the rows of the shards as one snapshot saw them. With the tail laid over it, it is
+//! right for that snapshot and for all later ones.
 
-mod block;
-
-pub use block::{Block, Row};
-
+use super::{Block, Value};
 use crate::Direction;
 use base::KeyRange;
 use bytes::Bytes;
 use kit::metrics::{Counter, Gauge, Registry};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// How many written keys are kept for the reads that were under way when they became known.
-const WRITES_REMEMBERED: usize = 1_024;
 /// How many blocks one search passes, for the end of a gap or for a block to evict.
 const SEARCHED_BLOCKS: usize = 32;
 
@@ -33,14 +27,8 @@ pub struct RangeCache {
     bytes_max: usize,
     /// Eviction goes around the keys, and continues after this one (CLOCK).
     hand: Bytes,
-    /// The writes up to this timestamp are known.
-    known_until: u64,
     /// Some writes up to this timestamp were missed, so blocks that were read earlier are void.
     valid_from: u64,
-    /// Prefixes of written keys, each with the snapshot that brought it, oldest first.
-    writes: VecDeque<(u64, Bytes)>,
-    /// `writes` has every known write with a later timestamp.
-    complete_after: u64,
     metrics: Metrics,
 }
 
@@ -70,38 +58,35 @@ impl RangeCache {
             bytes: 0,
             bytes_max,
             hand: Bytes::new(),
-            known_until: 0,
             valid_from: 0,
-            writes: VecDeque::new(),
-            complete_after: 0,
             metrics: Metrics { hits: reads("hit"), misses: reads("miss"), bytes },
         }
     }
 
-    /// The timestamp after which it needs to be told of writes.
-    pub fn known_until(&self) -> u64 {
-        self.known_until
+    pub fn is_enabled(&self) -> bool {
+        self.bytes_max > 0
     }
 
-    /// Takes prefixes of all keys that were written from an earlier [`RangeCache::known_until`] up
-    /// to `timestamp`, or `None` if those are not known.
-    pub fn learn(&mut self, timestamp: u64, prefixes: Option<Vec<Bytes>>) {
-        if timestamp <= self.known_until {
-            return;
-        }
-        self.known_until = timestamp;
-        let Some(prefixes) = prefixes else {
-            (self.valid_from, self.complete_after) = (timestamp, timestamp);
-            return self.writes.clear();
-        };
-        for prefix in prefixes {
-            self.discard(&KeyRange::of_prefix(&prefix));
-            if self.writes.len() == WRITES_REMEMBERED
-                && let Some((forgotten, _)) = self.writes.pop_front()
-            {
-                self.complete_after = forgotten;
+    pub(super) fn void_before(&mut self, timestamp: u64) {
+        self.valid_from = timestamp;
+    }
+
+    /// Takes versions that have left the tail, in the order of their keys. A block that has not been
+    /// read since its last update is discarded instead.
+    pub(super) fn update(&mut self, mut versions: &[(Bytes, Value)]) {
+        while let Some((key, _)) = versions.first() {
+            let before = self.blocks.range::<Bytes, _>(..=key).next_back();
+            let Some((_, block)) = before.filter(|(_, block)| block.keys.contains(key)) else {
+                versions = &versions[1..];
+                continue;
+            };
+            let block = Arc::clone(block);
+            let count = versions.partition_point(|(key, _)| block.keys.contains(key));
+            self.remove(&block.keys.start);
+            if block.is_used.load(Relaxed) && block.read_at >= self.valid_from {
+                block.with(&versions[..count]).into_iter().for_each(|it| self.insert(it));
             }
-            self.writes.push_back((timestamp, prefix));
+            versions = &versions[count..];
         }
         self.metrics.bytes.set(self.bytes as u64);
     }
@@ -134,19 +119,9 @@ impl RangeCache {
         self.first_block(keys, Direction::Forward, timestamp).is_some()
     }
 
-    /// Whether it can keep what a snapshot reads.
-    pub fn accepts(&self, timestamp: u64) -> bool {
-        self.bytes_max > 0 && (self.complete_after..=self.known_until).contains(&timestamp)
-    }
-
-    /// Keeps a block in place of those that it overlaps, unless it has been written to since.
-    pub fn insert(&mut self, block: Block) {
-        let KeyRange { start, .. } = &block.keys;
-        let mut later = self.writes.iter().rev().take_while(|(at, _)| *at > block.read_at);
-        if !self.accepts(block.read_at)
-            || block.bytes() > self.bytes_max / 8
-            || later.any(|(_, prefix)| block.keys.contains(prefix) || start.starts_with(prefix))
-        {
+    /// Keeps a block in place of those that it overlaps.
+    pub(super) fn insert(&mut self, block: Block) {
+        if block.bytes() > self.bytes_max / 8 {
             return;
         }
         self.discard(&block.keys);
@@ -154,12 +129,12 @@ impl RangeCache {
         while self.bytes > self.bytes_max {
             self.evict();
         }
-        self.blocks.insert(start.clone(), Arc::new(block));
+        self.blocks.insert(block.keys.start.clone(), Arc::new(block));
         self.metrics.bytes.set(self.bytes as u64);
     }
 
     fn serves(&self, block: &Block, timestamp: u64) -> bool {
-        block.read_at >= self.valid_from && (block.read_at..=self.known_until).contains(&timestamp)
+        (self.valid_from..=timestamp).contains(&block.read_at)
     }
 
     fn first_block(&self, keys: &KeyRange, direction: Direction, at: u64) -> Option<&Arc<Block>> {

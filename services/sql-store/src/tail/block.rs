@@ -1,12 +1,13 @@
 //! All rows of a range as one snapshot saw them, in one allocation.
 
+use super::Value;
 use crate::Direction;
 use base::KeyRange;
 use bytes::Bytes;
 use std::sync::atomic::AtomicBool;
 
-/// A block ends once it has so many rows or bytes. A write discards one block, and reading that
-/// again should cost little more than any request does.
+/// A block ends once it has so many rows or bytes. A write copies it or discards it, which
+/// should cost little more than any request does.
 const ROWS_MAX: usize = 256;
 const BYTES_MAX: usize = 64 << 10;
 /// What a block needs besides its rows and its bounds.
@@ -78,6 +79,15 @@ impl Block {
             Direction::Forward => out.extend(places.iter().take(count).map(row)),
             Direction::Backward => out.extend(places.iter().rev().take(count).map(row)),
         }
+    }
+
+    /// The blocks that have its rows with some versions of its keys, which are in ascending order.
+    pub fn with(&self, versions: &[(Bytes, Value)]) -> Vec<Block> {
+        let (mut rows, newest) = (Vec::new(), versions.iter().map(|(_, value)| value.timestamp));
+        self.read(&self.keys, Direction::Forward, usize::MAX, &mut rows);
+        let writes = versions.iter().map(|(key, value)| (key.clone(), value.bytes.clone()));
+        let rows = crate::scan::merge(rows, writes.collect(), Direction::Forward, false);
+        Block::cut(&self.keys, &rows, Direction::Forward, newest.fold(self.read_at, u64::max))
     }
 
     /// Whether it saves more than a further request costs.

@@ -1,4 +1,4 @@
-//! Writes the commits of this node's sessions into the bucket, in batches.
+//! Writes the commits of this node's sessions in batches, as a manager of 0.2 expects.
 //!
 //! A batch takes three steps. The manager checks the locks of its commits, and gives it a timestamp
 //! and a [lane](crate::lanes). The node writes it as one transaction of the handle. The manager then
@@ -7,18 +7,15 @@
 //! The commits that arrive during one write form the next batch. If they are many, or if that write
 //! is slow, they do not wait for it.
 
-use crate::batch::{Batch, STEPS_IN_BATCH, STEPS_REPLACED};
-use crate::cache::Written;
+use super::messages::{Admission, BatchRequest, Grant, Intent, Written};
+use crate::batch::{Batch, STEPS_IN_BATCH, replaced_versions};
 use crate::client::Client;
 use crate::lanes::{self, COMMITS_IN_BATCH, Lane, Traces};
-use crate::layout::{self, BUCKET, KeyWrite};
-use crate::message::{
-    Admission, BatchRequest, Body, CommitRequest, Grant, Intent, Newest, Reply, Request,
-};
-use crate::{Error, Options, Result, buffer, locked, queue};
+use crate::layout::BUCKET;
+use crate::message::{Body, CommitRequest, Reply, Request, Submission};
+use crate::{Error, Options, Result, locked, queue};
 use bytes::Bytes;
 use handle::db::Version;
-use kit::metrics::{Counter, Registry};
 use kit::resources::tasks::contain;
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
@@ -29,10 +26,8 @@ use tokio::sync::oneshot;
 /// The most batches that a node writes at once.
 const BATCHES_AT_ONCE: usize = 4;
 
-pub struct Batcher {
-    state: Mutex<State>,
-    written: Counter,
-}
+#[derive(Default)]
+pub struct Batcher(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -52,7 +47,7 @@ struct Queued {
 
 /// What became of one attempt at a commit. Only [`Attempt::Answered`] can mean that it happened.
 #[derive(Clone)]
-pub enum Attempt {
+enum Attempt {
     Answered(Reply),
     /// It must wait for other commits.
     Postponed,
@@ -66,21 +61,34 @@ pub enum Attempt {
 struct Sent {
     grant: Grant,
     commits: Vec<Queued>,
-    batch: Batch,
     /// The new version of its lane.
     result: std::result::Result<Version, handle::db::Error>,
 }
 
-impl Batcher {
-    pub fn new(metrics: &Registry) -> Batcher {
-        let help = "Batches of commits that this node has written";
-        let written = metrics.counter("underpin_sql_written_batches_total", help, &[]);
-        Batcher { state: Mutex::default(), written }
+/// Has a commit written. An error means that this call has not made it happen.
+pub async fn commit(client: &Arc<Client>, submission: &Submission) -> Result<Reply> {
+    let (db, request, mut failures) = (&client.db, Arc::new(submission.commit.clone()), 0);
+    if !submission.locks.is_empty() {
+        return Ok(Reply::Conflict);
+    } else if let Body::Staged(_) = request.body {
+        return client.call(Request::Reserve((*request).clone())).await;
+    }
+    let deadline = db.now() + client.options.call_timeout;
+    loop {
+        match attempt(client, Arc::clone(&request), failures).await? {
+            Attempt::Answered(reply) => return Ok(reply),
+            Attempt::Postponed => db.sleep(client.options.tick() / 100).await,
+            Attempt::Fenced(why) if db.now() >= deadline || db.is_cut_off() => {
+                return Err(Error::Unavailable(why));
+            }
+            Attempt::Fenced(_) => failures += 1,
+            Attempt::Declined => return client.call(Request::Commit((*request).clone())).await,
+        }
     }
 }
 
 /// Tries to write a commit whose body is inline. An error means that it has not happened.
-pub async fn attempt(
+async fn attempt(
     client: &Arc<Client>,
     request: Arc<CommitRequest>,
     failures: u64,
@@ -88,11 +96,10 @@ pub async fn attempt(
     if client.route.stop.is_set() {
         return Err(Error::Unavailable("this node is stopping".into()));
     }
-    let (writes, events) = body_of(&request);
-    let bytes = events.len() + writes.iter().map(buffer::size).sum::<usize>();
+    let bytes = request.bytes();
     let ((caller, mut answer), queued_at) = (oneshot::channel(), client.db.now());
     {
-        let mut state = locked(&client.batcher.state);
+        let mut state = locked(&client.previous.batcher.0);
         state.queued_bytes += bytes;
         state.queue.push_back(Queued { request, bytes, failures, queued_at, caller });
     }
@@ -115,7 +122,7 @@ fn wait_max(options: &Options) -> Duration {
 /// Starts a batch if one is due, and returns whether it has taken all commits.
 fn start_batch(client: &Arc<Client>) -> bool {
     let (now, options) = (client.db.now(), &client.options);
-    let mut state = locked(&client.batcher.state);
+    let mut state = locked(&client.previous.batcher.0);
     let Some(first) = state.queue.front() else { return true };
     let is_urgent = state.queued_bytes >= options.step_bytes
         || state.queue.len() >= COMMITS_IN_BATCH
@@ -143,7 +150,7 @@ fn start_batch(client: &Arc<Client>) -> bool {
 async fn run(client: Arc<Client>, number: u64, commits: Vec<Queued>) {
     let stop = &client.route.stop;
     let sent = stop.or(contain("sql-batch", pin!(send(&client, number, commits)))).await;
-    locked(&client.batcher.state).writing -= 1;
+    locked(&client.previous.batcher.0).writing -= 1;
     start_batch(&client);
     if let Some(sent) = sent.flatten().flatten() {
         stop.or(contain("sql-batch", pin!(finish(&client, sent)))).await;
@@ -153,7 +160,7 @@ async fn run(client: Arc<Client>, number: u64, commits: Vec<Queued>) {
 /// Gets a timestamp and writes the batch. It answers the commits that are not admitted.
 async fn send(client: &Client, number: u64, commits: Vec<Queued>) -> Option<Sent> {
     let reply = client.call(Request::BeginBatch(describe(client, number, &commits))).await;
-    let Ok(Reply::Batch { admissions, mut grant }) = reply else {
+    let Ok(Reply::Batch { admissions, grant }) = reply else {
         let attempt = reply.map(|reply| match reply {
             Reply::Waiting => Attempt::Postponed,
             _ => Attempt::Declined,
@@ -161,16 +168,10 @@ async fn send(client: &Client, number: u64, commits: Vec<Queued>) -> Option<Sent
         commits.into_iter().for_each(|commit| commit.answer(attempt.clone()));
         return None;
     };
-    let mut told = grant.as_mut().map(|it| std::mem::take(&mut it.newest)).into_iter().flatten();
-    let (mut admitted, mut newest) = (Vec::new(), Vec::new());
+    let mut admitted = Vec::new();
     for (commit, admission) in commits.into_iter().zip(admissions) {
-        let own = rows_of(&commit.request).map(|_| told.next().unwrap_or(Newest::Unknown));
-        let own = Vec::from_iter(own);
         match admission {
-            Admission::Admitted => {
-                newest.extend(own);
-                admitted.push(commit);
-            }
+            Admission::Admitted => admitted.push(commit),
             Admission::Postponed => commit.answer(Ok(Attempt::Postponed)),
             Admission::Lost => commit.answer(Ok(Attempt::Answered(Reply::Lost))),
             Admission::Unknown => commit.answer(Ok(Attempt::Answered(Reply::Interrupted))),
@@ -178,23 +179,26 @@ async fn send(client: &Client, number: u64, commits: Vec<Queued>) -> Option<Sent
     }
     let (grant, mut batch) = (grant?, Batch::default());
     let result = async {
-        fill(client, &mut batch, &grant, &admitted, newest).await?;
+        fill(client, &mut batch, &grant, &admitted).await?;
         let expected = [(lanes::key(grant.timestamp), Version(grant.version))];
         client.db.commit_if(&BUCKET, &expected, |txn| batch.write_into(txn)).await
     };
     let result = result.await;
-    Some(Sent { grant, commits: admitted, batch, result })
+    Some(Sent { grant, commits: admitted, result })
 }
 
 fn describe(client: &Client, number: u64, commits: &[Queued]) -> BatchRequest {
     let requests = || commits.iter().map(|commit| &*commit.request);
-    let writes = requests().flat_map(|request| body_of(request).0);
+    let writes = requests().flat_map(|request| request.inline().0);
     let queues = BTreeSet::from_iter(writes.filter_map(|(key, _)| queue::name_in(key)));
     BatchRequest {
         sender: (client.id, number),
         failures: commits.iter().map(|commit| commit.failures).max().unwrap_or(0),
-        commits: requests().map(|it| Intent::of(it, body_of(it).1.len() as u64)).collect(),
-        written: requests().flat_map(rows_of).map(|(key, _)| Written::of(key)).collect(),
+        commits: requests().map(|it| Intent::of(it, it.inline().1.len() as u64)).collect(),
+        written: requests()
+            .flat_map(CommitRequest::rows)
+            .map(|(key, _)| Written::of(key))
+            .collect(),
         queues: queues.into_iter().map(Bytes::copy_from_slice).collect(),
     }
 }
@@ -204,24 +208,15 @@ async fn fill(
     batch: &mut Batch,
     grant: &Grant,
     commits: &[Queued],
-    newest: Vec<Newest>,
 ) -> std::result::Result<(), handle::db::Error> {
     let Grant { timestamp, time_ms, .. } = *grant;
-    let (mut rows, mut events, mut summaries) = (Vec::new(), Vec::new(), Vec::new());
-    for (place, Queued { request, .. }) in (0..).zip(commits) {
-        let (writes, own_events) = body_of(request);
-        rows.extend(writes.iter().filter(|it| !batch.add_message(it, timestamp, place)).cloned());
-        batch.add_destroys(&request.destroys, timestamp);
-        events.extend_from_slice(own_events);
-        summaries.push(request.summary(own_events.len() as u64));
+    let (rows, summaries) = batch.add_commits(commits.iter().map(|it| &*it.request), timestamp);
+    let stored = replaced_versions(&client.db, &client.options, &rows).await?;
+    if stored.len() < rows.len() {
+        return Err(handle::db::Error::Refused("the replaced versions are too large".into()));
     }
-    let stored = replaced_versions(client, &rows, newest).await?;
     let refused = |why: base::codec::DecodeError| handle::db::Error::Refused(why.to_string());
     batch.add_rows(&rows, stored, timestamp).map_err(refused)?;
-    if !events.is_empty() {
-        batch.set(lanes::events_key(timestamp), &Bytes::from(events));
-        batch.created.push(lanes::events_key(timestamp));
-    }
     let replaced = std::mem::take(&mut batch.record.replaced);
     let traces = Traces { replaced, created: std::mem::take(&mut batch.created) };
     batch.set(lanes::traces_key(timestamp), &traces);
@@ -230,40 +225,12 @@ async fn fill(
     Ok(())
 }
 
-/// The stored versions of rows, from memory if they are there.
-async fn replaced_versions(
-    client: &Client,
-    rows: &[KeyWrite],
-    newest: Vec<Newest>,
-) -> std::result::Result<Vec<Option<Bytes>>, handle::db::Error> {
-    let keys = Vec::from_iter(rows.iter().map(|(key, _)| layout::data_key(key)));
-    let mut stored = client.newest_versions(keys.iter(), newest);
-    let missing = Vec::from_iter((0..keys.len()).filter(|index| stored[*index].is_none()));
-    if !missing.is_empty() {
-        let read = client.db.get_many(&BUCKET, missing.iter().map(|it| keys[*it].clone())).await?;
-        for (index, found) in missing.into_iter().zip(read) {
-            stored[index] = found.map(|it| it.value);
-        }
-    }
-    let bytes: usize = stored.iter().flatten().map(Bytes::len).sum();
-    if rows.len() > 1 && bytes > STEPS_REPLACED * client.options.step_bytes {
-        return Err(handle::db::Error::Refused("the replaced versions are too large".into()));
-    }
-    Ok(stored)
-}
-
 /// Reports the write to the manager, which finds out its outcome if the node does not know it.
-async fn finish(client: &Client, Sent { grant, commits, batch, result }: Sent) {
+async fn finish(client: &Client, Sent { grant, commits, result }: Sent) {
     let Grant { epoch, timestamp, .. } = grant;
     let version = result.as_ref().ok().map(|version| version.0);
-    drop(batch.writes);
     let attempt = match client.call(Request::FinishBatch { epoch, timestamp, version }).await {
-        Ok(Reply::Published(outcomes)) => {
-            client.note_applied(timestamp);
-            client.batcher.written.add(1);
-            let mut rows = locked(&client.rows);
-            batch.rows.iter().for_each(|(key, version)| rows.keep(key, version));
-            drop(rows);
+        Ok(Reply::Outcomes(outcomes)) => {
             for (commit, committed) in commits.into_iter().zip(outcomes) {
                 commit.answer(Ok(Attempt::Answered(Reply::Committed(committed))));
             }
@@ -290,14 +257,4 @@ impl Queued {
         // A caller that is gone has given up knowing the outcome.
         let _ = self.caller.send(attempt);
     }
-}
-
-fn body_of(request: &CommitRequest) -> (&[KeyWrite], &Bytes) {
-    let Body::Inline { writes, events } = &request.body else { unreachable!("it is not staged") };
-    (writes, events)
-}
-
-/// The writes that are not messages.
-fn rows_of(request: &CommitRequest) -> impl Iterator<Item = &KeyWrite> {
-    body_of(request).0.iter().filter(|(key, _)| !queue::is_message(key))
 }
