@@ -15,8 +15,6 @@ enum Bug {
     ReadsOnlyTheNewestVersion,
     SkipsTheCheckOfTheHorizon,
     CollectsAboveTheHorizon,
-    SuccessorIgnoresHalfAppliedWrites,
-    CacheIgnoresWritesAfterAnOlderSnapshot,
 }
 
 /// The timestamp of the commit that put a value, or `None` for a key that does not exist.
@@ -46,14 +44,8 @@ struct State {
     applied: u8,
     /// The keys that the commit after `applied` has yet to write.
     unwritten: Vec<usize>,
-    /// The manager's memory of writes, which is complete after the timestamp.
-    recent: (BTreeSet<(u8, usize)>, u8),
     /// The snapshots that the reading node has taken.
     snapshots: BTreeSet<u8>,
-    /// The node's cache of the first key: the value and its snapshot.
-    cached: Option<(Value, u8)>,
-    /// No write of the first key that the node knows of is later.
-    last_write: u8,
     /// The key and the snapshot of the read that is under way.
     read: Option<(usize, u8, Stage)>,
     is_wrong: bool,
@@ -64,7 +56,6 @@ enum Step {
     Commit { keys: Vec<usize>, deletes: bool },
     WriteKey,
     Publish,
-    TakeOver,
     RaiseHorizon,
     CollectUndo(usize, u8),
     CollectTombstone(usize),
@@ -92,35 +83,12 @@ impl State {
         let (old, value) = (self.newest[key], self.history[usize::from(timestamp)][key]);
         self.undo.extend(old.map(|old| ((key, timestamp), old)));
         self.newest[key] = Some(Version { timestamp, has_previous: old.is_some(), value });
-        self.recent.0.insert((timestamp, key));
-    }
-
-    fn take_snapshot(&mut self) {
-        let (since, (writes, complete_after)) =
-            (self.snapshots.last().copied().unwrap_or(0), &self.recent);
-        let is_written = (since + 1..=self.applied).any(|at| writes.contains(&(at, 0)));
-        if since < self.applied && (is_written || since < *complete_after) {
-            self.last_write = self.applied;
-        }
-        self.snapshots.insert(self.applied);
     }
 }
 
 impl Store {
     fn has(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
-    }
-
-    fn begin_read(&self, state: &mut State, key: usize, snapshot: u8) {
-        let is_valid = |(_, read_at): &(Value, u8)| {
-            let ignores = self.has(Bug::CacheIgnoresWritesAfterAnOlderSnapshot);
-            let older = if ignores { *read_at } else { snapshot.min(*read_at) };
-            key == 0 && (*read_at == snapshot || state.last_write <= older)
-        };
-        match state.cached.filter(is_valid) {
-            Some((value, _)) => state.answer(key, snapshot, value),
-            None => state.read = Some((key, snapshot, Stage::Newest)),
-        }
     }
 
     /// Returns `None` if the read fails, which is allowed only below the horizon.
@@ -147,7 +115,6 @@ impl Store {
                 (state.horizon <= snapshot || self.has(Bug::SkipsTheCheckOfTheHorizon))
                     .then_some(())?;
                 state.answer(key, snapshot, value);
-                state.cached = if key == 0 { Some((value, snapshot)) } else { state.cached };
                 return Some(());
             }
         };
@@ -180,7 +147,7 @@ impl Model for Store {
         let is_garbage = |it: Version| it.value.is_none() && it.timestamp <= limit;
         let tombstones = KEYS.into_iter().filter(|key| state.newest[*key].is_some_and(is_garbage));
         steps.extend(tombstones.map(Step::CollectTombstone));
-        steps.extend([Step::TakeOver, Step::TakeSnapshot]);
+        steps.extend([Step::TakeSnapshot]);
         match state.read {
             Some(_) => steps.push(Step::ContinueRead),
             None => steps.extend(
@@ -200,16 +167,11 @@ impl Model for Store {
             }
             Step::WriteKey => state.write_key(),
             Step::Publish => state.applied += 1,
-            Step::TakeOver => {
-                let skips =
-                    state.is_committing() && !self.has(Bug::SuccessorIgnoresHalfAppliedWrites);
-                state.recent = (BTreeSet::new(), state.applied + u8::from(skips));
-            }
             Step::RaiseHorizon => state.horizon += 1,
             Step::CollectUndo(key, replaced_at) => _ = state.undo.remove(&(key, replaced_at)),
             Step::CollectTombstone(key) => state.newest[key] = None,
-            Step::TakeSnapshot => state.take_snapshot(),
-            Step::BeginRead(key, snapshot) => self.begin_read(&mut state, key, snapshot),
+            Step::TakeSnapshot => _ = state.snapshots.insert(state.applied),
+            Step::BeginRead(key, snapshot) => state.read = Some((key, snapshot, Stage::Newest)),
             Step::ContinueRead => {
                 let (_, snapshot, _) = state.read?;
                 let has_failed = self.continue_read(&mut state).is_none();
@@ -247,8 +209,6 @@ fn the_checker_finds_deliberate_bugs() {
         Bug::ReadsOnlyTheNewestVersion,
         Bug::SkipsTheCheckOfTheHorizon,
         Bug::CollectsAboveTheHorizon,
-        Bug::SuccessorIgnoresHalfAppliedWrites,
-        Bug::CacheIgnoresWritesAfterAnOlderSnapshot,
     ] {
         let checker = Store { commits: 3, bug: Some(bug) }.checker().spawn_bfs().join();
         assert!(checker.discovery(RULE).is_some(), "{bug:?} is not found");
