@@ -6,25 +6,28 @@
 //! load on a real machine.
 
 use crate::stage;
-use api::{FromConn, Gateway};
+use api::{Call, Consistency, FromConn, Gateway, Reply, Request};
 use base::time::MILLISECOND;
-use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Time, Wall};
+use base::{Bytes, ClusterId, ConnId, Failure, Incarnation, Mono, NodeId, Time, Wall};
 use gateway::resp::{self, Resp};
 use node::{Boot, Effect, Fetch, Fetched, Identity, Input, KV, Node, Options};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use storage::disk::SimDisk;
 use storage::tables::{ModelTables, Tables};
 use storage::wal::queue::WriteQueue;
 use storage::wal::{Wal, WalOptions};
 
 /// Nodes, and replicas of each shard.
-const NODES: usize = 3;
+pub const NODES: usize = 3;
 /// A round: about what a turn and a way through loopback take.
-const ROUND_NS: u64 = 50_000;
+pub const ROUND_NS: u64 = 50_000;
 /// Rounds that a sync takes.
 const SYNC_ROUNDS: u64 = 2;
 /// Rounds after which nobody waits any more for a leader, or for an answer.
 const PATIENCE_ROUNDS: u64 = 200_000;
+/// The calls of services are connections with numbers from here on.
+const SERVICE_CONNS: u64 = 1 << 60;
 
 /// One node with what is around it.
 struct Member {
@@ -36,6 +39,7 @@ struct Member {
     inbox: Vec<Input>,
     /// What a sync under way makes durable, and when it is done.
     syncing: Option<(u64, u64)>,
+    syncs: u64,
 }
 
 /// The cluster, and the clients' connections to its leader.
@@ -47,6 +51,19 @@ pub struct Cluster {
     flying: Vec<(usize, NodeId, Bytes)>,
     asked: Vec<FromConn>,
     effects: Vec<Effect>,
+    /// Without heartbeats.
+    messages: u64,
+    calls: u64,
+    answers: Vec<(u64, Result<Reply, Failure>)>,
+}
+
+/// What a cluster has done so far.
+pub struct Totals {
+    /// The committed entries of all shards.
+    pub entries: u64,
+    pub syncs: [u64; NODES],
+    /// The messages between nodes, without heartbeats.
+    pub messages: u64,
 }
 
 impl Cluster {
@@ -60,6 +77,9 @@ impl Cluster {
             flying: Vec::new(),
             asked: Vec::new(),
             effects: Vec::new(),
+            messages: 0,
+            calls: 0,
+            answers: Vec::new(),
         };
         cluster.elect();
         cluster
@@ -83,7 +103,7 @@ impl Cluster {
         panic!("three healthy nodes elected no leader in {PATIENCE_ROUNDS} rounds");
     }
 
-    fn now(&self) -> Time {
+    pub fn now(&self) -> Time {
         let since = self.round * ROUND_NS;
         Time { mono: Mono(since), wall: Wall(1_700_000_000_000 * MILLISECOND + since) }
     }
@@ -111,6 +131,44 @@ impl Cluster {
                 answered(conn.0, &output);
             }
         }
+    }
+
+    /// A service calls its node. Returns the number that the answer will have.
+    pub fn call(&mut self, node: usize, call: Call, timeout: Duration) -> u64 {
+        self.calls += 1;
+        let (conn, deadline) = (ConnId(SERVICE_CONNS + self.calls), self.now().mono + timeout);
+        let request = Request { conn, seq: 1, deadline, consistency: Consistency::Strong, call };
+        self.members[node].inbox.push(Input::Client(FromConn::Request(request)));
+        conn.0
+    }
+
+    /// The answers to those calls since this was last asked.
+    pub fn take_answers(&mut self) -> Vec<(u64, Result<Reply, Failure>)> {
+        std::mem::take(&mut self.answers)
+    }
+
+    /// The numbers of all shards, in ascending order.
+    pub fn shards(&self) -> Vec<u64> {
+        self.commit_indexes().into_keys().collect()
+    }
+
+    /// How many syncs each node has begun.
+    pub fn syncs(&self) -> [u64; NODES] {
+        std::array::from_fn(|number| self.members[number].syncs)
+    }
+
+    pub fn totals(&self) -> Totals {
+        let entries = self.commit_indexes().values().sum();
+        Totals { entries, syncs: self.syncs(), messages: self.messages }
+    }
+
+    fn commit_indexes(&self) -> BTreeMap<u64, u64> {
+        let mut highest = BTreeMap::new();
+        for replica in self.members.iter().flat_map(|it| it.node.status(self.now()).shards) {
+            let index = highest.entry(replica.shard.0).or_default();
+            *index = replica.commit.0.max(*index);
+        }
+        highest
     }
 
     /// Everybody does what there is to do.
@@ -145,7 +203,12 @@ impl Cluster {
         match effect {
             Effect::Log { ticket, lane, records } => member.line.take_up(lane, ticket, records),
             Effect::Peer { to, body, .. } => {
+                self.messages += u64::from(!node::is_heartbeat(&body));
                 self.flying.push((to.0 as usize - 1, node_id(number), body));
+            }
+            Effect::Answer(answer) if answer.conn.0 >= SERVICE_CONNS => {
+                member.inbox.push(Input::Client(FromConn::Close(answer.conn)));
+                self.answers.push((answer.conn.0, answer.result));
             }
             Effect::Answer(answer) => {
                 stage::answer(&mut member.gateway, now, answer, &mut self.asked);
@@ -205,6 +268,7 @@ impl Member {
             tables: ModelTables::new(),
             inbox: others.map(|other| Input::PeerUp(node_id(other))).collect(),
             syncing: None,
+            syncs: 0,
         }
     }
 
@@ -214,6 +278,7 @@ impl Member {
             && let Some(ticket) = stage::log(&mut self.line, &mut self.wal, now)
         {
             self.syncing = Some((round + SYNC_ROUNDS, ticket));
+            self.syncs += 1;
         }
     }
 

@@ -11,10 +11,11 @@ mod callgrind;
 mod cluster;
 mod kept;
 mod load;
+mod sql;
 mod stage;
 
 use callgrind::Profile;
-use load::{CASES, Case, REQUESTS};
+use load::{CASES, REQUESTS};
 use std::process::ExitCode;
 
 const HELP: &str = "\
@@ -30,18 +31,19 @@ proof/counts/kept.tsv. More than 5 % above them is a failure. Needs valgrind.
 ";
 
 struct Options {
-    cases: Vec<Case>,
+    cases: Vec<&'static str>,
     functions: usize,
     keep: bool,
-    run: Option<Case>,
+    run: Option<&'static str>,
 }
 
 fn parse(words: &[String]) -> Result<Options, String> {
-    let mut options = Options { cases: CASES.to_vec(), functions: 0, keep: false, run: None };
+    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain([sql::CASE]));
+    let mut options = Options { cases: names.clone(), functions: 0, keep: false, run: None };
     let mut words = words.iter();
     let case = |word: Option<&String>| {
-        let found = CASES.into_iter().find(|case| word.is_some_and(|word| word == case.name));
-        found.ok_or_else(|| format!("no such case; there are {}", CASES.map(|c| c.name).join(", ")))
+        let found = names.iter().copied().find(|name| word.is_some_and(|word| word == name));
+        found.ok_or_else(|| format!("no such case; there are {}", names.join(", ")))
     };
     while let Some(word) = words.next() {
         match word.as_str() {
@@ -72,14 +74,15 @@ fn main() -> ExitCode {
 
 fn count(options: &Options) -> Result<ExitCode, String> {
     if let Some(case) = options.run {
-        load::run(case);
+        run(case);
         return Ok(ExitCode::SUCCESS);
     }
     let mut counts = Vec::new();
-    for case in &options.cases {
-        let profile = callgrind::run(case.name)?;
-        tell(*case, &profile, options.functions);
-        counts.push((case.name.to_owned(), profile.total / REQUESTS));
+    for name in &options.cases {
+        let profile = callgrind::run(name)?;
+        let (requests, allocations) = run(name);
+        tell(name, &profile, (requests, allocations), options.functions);
+        counts.push(((*name).to_owned(), profile.total / requests));
     }
     if options.keep {
         kept::write(&counts)?;
@@ -90,14 +93,28 @@ fn count(options: &Options) -> Result<ExitCode, String> {
     Ok(if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn tell(case: Case, profile: &Profile, functions: usize) {
-    let (name, instructions) = (case.name, profile.total / REQUESTS);
-    let allocations = load::run(case) as f64 / REQUESTS as f64;
+/// Runs a case. Returns the number of its requests, and their allocations.
+fn run(name: &str) -> (u64, u64) {
+    if let Some(case) = CASES.into_iter().find(|case| case.name == name) {
+        return (REQUESTS, load::run(case));
+    }
+    let sql::Costs { synced_rounds, entries, syncs, messages, calls, keys, allocations } =
+        sql::run(4, 0);
+    println!(
+        "a SQL commit: {synced_rounds} synced round, {entries:.2} log entries, {syncs:.2} syncs, \
+         {messages:.1} messages, {calls:.2} calls to the manager and {keys:.1} keys"
+    );
+    (sql::COMMITS, allocations)
+}
+
+fn tell(name: &str, profile: &Profile, (requests, allocations): (u64, u64), functions: usize) {
+    let (instructions, allocations) =
+        (profile.total / requests, allocations as f64 / requests as f64);
     println!("{name}: {instructions} instructions and {allocations:.1} allocations a request");
     for (function, what) in stage::STAGES {
-        println!("{:>9}  {what}", profile.inside(&format!("stage::{function}")) / REQUESTS);
+        println!("{:>9}  {what}", profile.inside(&format!("stage::{function}")) / requests);
     }
     for (name, own) in profile.most(functions) {
-        println!("{:>9}  {name}", own / REQUESTS);
+        println!("{:>9}  {name}", own / requests);
     }
 }

@@ -174,7 +174,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // Real tables for a few of the simulator's worlds come from here, since they are files.
     ("campaign", &["base", "storage", "sim"]),
     // The hot paths in one thread, to be counted.
-    ("counts", &["base", "storage", "api", "node", "gateway"]),
+    ("counts", &["base", "storage", "api", "node", "gateway", "handle", "adapter", "kit", "sql"]),
     // It says the same to a cluster and to a ZooKeeper.
     ("tree", &["base", "wire", "e2e"]),
     // Outside: they see processes and clients, not crates.

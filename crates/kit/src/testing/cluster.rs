@@ -3,6 +3,7 @@
 use super::host::{Disk, TestHost};
 use super::{TestUsers, TokioWorld, locked};
 use crate::{Context, Host, Service, Settings};
+use handle::World;
 use handle::db::{Database, Memory};
 use handle::peers::{Network, Node};
 use std::collections::BTreeMap;
@@ -12,11 +13,14 @@ use std::sync::{Arc, Mutex};
 /// stops them and removes their directories.
 pub struct Cluster {
     world: Arc<TokioWorld>,
-    memory: Memory,
+    connect: Box<Connect>,
     network: Network,
     users: TestUsers,
     nodes: Mutex<BTreeMap<u64, Process>>,
 }
+
+/// Makes the handle of a node, whose tasks run in a world.
+type Connect = dyn Fn(u64, Arc<dyn World>) -> Database + Send + Sync;
 
 struct Process {
     world: Arc<TokioWorld>,
@@ -29,8 +33,23 @@ impl Cluster {
     pub fn new(nodes: u64) -> Cluster {
         let world = Arc::new(TokioWorld::new());
         let memory = Memory::new(world.clone());
+        let connect = move |_, world: Arc<dyn World>| {
+            Database::new(Arc::clone(&world), Arc::new(memory.on(world)))
+        };
+        Cluster::in_world(nodes, world, Box::new(connect))
+    }
+
+    /// The same on another database than one in memory. `connect` gets a node's number and world.
+    pub fn with_databases(
+        nodes: u64,
+        connect: impl Fn(u64, Arc<dyn World>) -> Database + Send + Sync + 'static,
+    ) -> Cluster {
+        Cluster::in_world(nodes, Arc::new(TokioWorld::new()), Box::new(connect))
+    }
+
+    fn in_world(nodes: u64, world: Arc<TokioWorld>, connect: Box<Connect>) -> Cluster {
         let (network, users, processes) = Default::default();
-        let cluster = Cluster { world, memory, network, users, nodes: processes };
+        let cluster = Cluster { world, connect, network, users, nodes: processes };
         (1..=nodes).for_each(|node| cluster.start(node));
         cluster
     }
@@ -45,9 +64,9 @@ impl Cluster {
         Context::new(Arc::clone(&locked(&self.nodes)[&node].host), service, settings)
     }
 
-    /// A handle that belongs to no node.
+    /// A handle whose tasks belong to no node.
     pub fn database(&self) -> Database {
-        Database::new(self.world.clone(), Arc::new(self.memory.clone()))
+        (self.connect)(1, self.world.clone())
     }
 
     /// The network: it sets a node's zone, listeners and draining, cuts it off, and loses calls.
@@ -88,7 +107,7 @@ impl Cluster {
             disk = previous.disk;
         }
         let world = Arc::new(self.world.sibling());
-        let database = Database::new(world.clone(), Arc::new(self.memory.on(world.clone())));
+        let database = (self.connect)(node, world.clone());
         let description = Node { alive: true, stopping: false, ..description };
         let transport = self.network.join(description, &database);
         let host = TestHost::new(database, transport, self.users.clone(), Arc::clone(&disk));
