@@ -131,8 +131,9 @@ sql runs four of sysbench's workloads on one table.
 
   --rows N            of the table                                      [100000]
   --shards N          that hold its rows; with 1, nothing is split      [16]
-  --connections N     spread over the nodes                             [24]
-  --seconds N         measured seconds of each turn                     [3]
+  --nodes N           of Underpin                                       [3]
+  --connections N     spread over the nodes                             [32]
+  --seconds N         measured seconds of each turn                     [10]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [sql]
 

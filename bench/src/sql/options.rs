@@ -14,16 +14,19 @@ pub struct Sysbench {
     pub shards: usize,
     /// The clients of each subject.
     pub connections: usize,
+    /// Those of Underpin.
+    pub nodes: usize,
 }
 
 impl Sysbench {
     /// Reads the words after `sql`.
     pub fn parse(words: &[String]) -> Result<Sysbench, String> {
-        let timed = Timed::new("sql", 3, 3);
-        let mut found = Sysbench { timed, rows: 100_000, shards: 16, connections: 24 };
+        let timed = Timed::new("sql", 10, 3);
+        let mut found = Sysbench { timed, rows: 100_000, shards: 16, connections: 32, nodes: 3 };
         for (flag, value) in pairs(words)? {
             match flag {
                 "--rows" => found.rows = number(flag, value)?,
+                "--nodes" => found.nodes = number(flag, value)?,
                 "--shards" => found.shards = number(flag, value)?,
                 "--connections" => found.connections = number(flag, value)?,
                 _ => found.timed.take(flag, value)?,

@@ -19,7 +19,7 @@ use underpin_e2e::cluster;
 use underpin_e2e::metrics::Metrics;
 use underpin_e2e::sql::SqlServers;
 
-/// The ids of each table. Their keys have one length, so a table's old versions lie together.
+/// The ids of each table.
 const IDS: Range<u64> = 1_000..2_000;
 const CONNECTIONS_PER_NODE: usize = 4;
 
@@ -58,17 +58,17 @@ pub fn run(options: &Options) -> io::Result<()> {
         details += &found.node_lines();
     }
     let page = format!(
-        "# SQL commits on more nodes\n\nA cluster of n nodes has n tables of {} rows. The tables, \
-         their old versions and the binlog each lie in n shards, and one more shard has the \
+        "# SQL commits on more nodes\n\nA cluster of n nodes has n tables of {} rows. The tables \
+         and the binlog each lie in n shards, and one more shard has the \
          manager's records. The cluster places their three replicas and their leaders. Each \
          node has {CONNECTIONS_PER_NODE} connections, and all connections send equal shares of \
-         {rate} commits a second. A commit updates one random row of a random table, so it writes \
-         to three shards. The load is measured for {} s after {warmup} s, and what each idle node \
+         {rate} commits a second. A commit updates one random row of a random \
+         table. The load is measured for {} s after {warmup} s, and what each idle node \
          uses is subtracted. All nodes share this machine.\n\n**The manager's share is an \
          estimate.** It is the excess of the manager's node over the mean of the other nodes, \
          divided by the sum of all nodes. The brackets show the same against the busiest and the \
-         least busy other node. It includes the deletion of old versions, which begins 10 s after \
-         the load, but not the work that the manager's own writes cause on other nodes. It holds \
+         least busy other node. It includes the journal and the applier, \
+         but not the work that the manager's own writes cause on other nodes. It holds \
          only as far as the second table shows equal leaders, replicas and requests.\n\n\
          | nodes | commits/s | commits in a batch | all nodes, µs a commit | manager's node, µs | \
          mean of the others, µs | manager's share, % | shards that moved or changed leaders |\n\
@@ -111,12 +111,11 @@ fn measure(count: usize, options: &Options) -> io::Result<Found> {
     Ok(found)
 }
 
-/// The keys that make so many shards each of the tables, of their old versions and of the lanes.
+/// The keys that make so many shards each of the tables and of the lanes.
 fn borders(count: usize) -> Vec<Vec<u8>> {
     let tables = || 1..=count as u64;
     let mut keys = Vec::from_iter(tables().skip(1).map(|table| shards::index_key(table, 0)));
     keys.push(shards::RECORDS.into());
-    keys.extend(tables().map(|table| shards::old_versions_key(table, IDS.start)));
     keys.extend((0..count).map(|part| shards::lanes_key(part, count)));
     keys
 }

@@ -42,12 +42,6 @@ pub fn index_key(table: u64, index: u32) -> Vec<u8> {
     [&b"dt"[..], &table.to_be_bytes(), &index.to_be_bytes()].concat()
 }
 
-/// The first key of a row's old versions. They are ordered by the length of the row's key first.
-pub fn old_versions_key(table: u64, id: u64) -> Vec<u8> {
-    let key = &row_key(table, id)[1..];
-    [&b"u"[..], &(key.len() as u16).to_be_bytes(), key].concat()
-}
-
 /// The first key of one of several equal parts of the lanes.
 pub fn lanes_key(part: usize, parts: usize) -> Vec<u8> {
     vec![b'w', (part * LANES / parts) as u8]

@@ -13,6 +13,8 @@ use underpin_e2e::sql::SqlServers;
 
 /// The database that each subject has.
 pub const DATABASE: &str = "sbtest";
+/// Underpin has written a commit's rows to their shards so long after its answer.
+const APPLIER_DELAY: Duration = Duration::from_secs(6);
 /// Underpin has begun to delete a version so long after it was replaced.
 const COLLECTION_DELAY: Duration = Duration::from_secs(13);
 
@@ -34,7 +36,7 @@ pub struct Subject {
     pub processes: Vec<u32>,
 }
 
-/// Three nodes of Underpin, three of Galera, and one MySQL.
+/// Underpin's nodes, three of Galera, and one MySQL.
 pub struct Comparison {
     /// Underpin's nodes.
     pub ours: SqlServers,
@@ -94,6 +96,14 @@ impl Subject {
         Ok(())
     }
 
+    /// Waits until the shards have all commits, and the servers are idle.
+    pub fn settle(&self) {
+        if self.system == System::Underpin {
+            thread::sleep(APPLIER_DELAY);
+        }
+        machine::wait_until_idle(&self.processes);
+    }
+
     /// Waits until the versions that commits have replaced are deleted, and the servers are idle.
     pub fn clean_up(&self) {
         if self.system == System::Underpin {
@@ -110,9 +120,9 @@ impl Subject {
 
 impl Comparison {
     /// Starts all servers.
-    pub fn start() -> io::Result<Comparison> {
+    pub fn start(nodes: u16) -> io::Result<Comparison> {
         let (ours, galera, mysql) =
-            (SqlServers::start_with(3, CACHE), Galera::start(), MySql::start(1));
+            (SqlServers::start_with(nodes, CACHE), Galera::start(), MySql::start(1));
         let subjects =
             [Subject::underpin(&ours)?, Subject::galera(&galera)?, Subject::mysql(&mysql)?];
         Ok(Comparison { ours, subjects, _peers: (galera, mysql) })

@@ -1,26 +1,36 @@
-//! sysbench on one table of many shards and three nodes, beside three Galera nodes and one MySQL.
+//! sysbench on one table of many shards, beside three Galera nodes and one MySQL.
 
 use super::client::execute;
 use super::options::Sysbench as Options;
 use super::shards;
 use super::subject::{self, Comparison, DATABASE, Subject};
 use crate::{machine, run};
+use std::collections::BTreeMap;
 use std::io;
 use std::process::Command;
 
-const WORKLOADS: [&str; 4] =
-    ["oltp_point_select", "oltp_read_write", "oltp_update_non_index", "oltp_insert"];
+/// Each with whether it has only one client.
+const WORKLOADS: [(&str, bool); 5] = [
+    ("oltp_point_select", false),
+    ("oltp_update_index", false),
+    ("oltp_update_index", true),
+    ("oltp_read_write", false),
+    ("oltp_insert", false),
+];
 
 #[derive(Clone, Copy)]
 struct Speed {
     transactions_per_second: f64,
     server_us: f64,
+    /// The part of that in the busiest thread.
+    thread_us: f64,
 }
 
 /// Measures, and writes the table.
 pub fn run(options: &Options) -> io::Result<()> {
-    let Options { timed, rows, shards: parts, connections } = options;
-    let (folder, comparison) = (run::folder(&timed.out, &timed.name)?, Comparison::start()?);
+    let Options { timed, rows, shards: parts, connections, nodes } = options;
+    let (folder, comparison) =
+        (run::folder(&timed.out, &timed.name)?, Comparison::start(*nodes as u16)?);
     let Comparison { ours, subjects, .. } = &comparison;
     shards::split(ours, &borders(options));
     for subject in subjects {
@@ -28,27 +38,30 @@ pub fn run(options: &Options) -> io::Result<()> {
         subject.catch_up()?;
         warm(subject, *rows)?;
     }
-    let line = |workload: &str| -> io::Result<String> {
-        let turn = |who: usize| measure(&subjects[who], workload, options);
-        let line =
-            format!("| `{workload}` | {} |\n", cells(&subject::in_turns(timed.rounds, turn)?));
+    let line = |(workload, is_alone): (&str, bool)| -> io::Result<String> {
+        let clients = if is_alone { 1 } else { *connections };
+        let turn = |who: usize| measure(&subjects[who], workload, clients, options);
+        let cells = cells(&subject::in_turns(timed.rounds, turn)?);
+        let line = format!("| `{workload}` | {clients} | {cells} |\n");
         eprint!("{line}");
         Ok(line)
     };
     let lines: String = shards::expect_writes(ours, || WORKLOADS.into_iter().map(line).collect())?;
     let page = format!(
-        "# SQL\n\nsysbench with {connections} connections, spread over the nodes, on one table of \
-         {rows} rows with uniform keys. Underpin and Galera have three nodes, and MySQL 8.4 is one \
-         server. Each node has 512 MiB of cache and has read every row before. All flush their \
+        "# SQL\n\nsysbench, with its clients spread over the nodes, runs on one table of \
+         {rows} rows with uniform keys. Underpin has {nodes} of them and Galera three, and \
+         MySQL 8.4 is one server. Each node has 512 MiB of cache and has read every row before. All flush their \
          logs at commit. Underpin and MySQL write a binlog. Galera's reads may be stale, which is \
          its default.\n\nShards with equal parts of the table's rows in Underpin: {parts}. Shards \
          of SQL at the end, including those of the secondary index and the binlog: {}.\n\nCells \
-         show transactions per second, as the median [lowest–highest] of {} rounds. The last \
-         column is the servers' processor time for each transaction.\n\n\
-         | workload | Underpin | Galera | MySQL | to Galera | to MySQL | µs |\n|{}\n{lines}\n",
+         show transactions per second, as the median [lowest–highest] of {} rounds. The servers' \
+         processor time for each transaction includes the work that they put off. The last column \
+         is the part of it in Underpin's busiest thread.\n\n\
+         | workload | clients | Underpin | Galera | MySQL | to Galera | to MySQL | µs | µs over \
+         MySQL's | busiest thread, µs |\n|{}\n{lines}\n",
         shards::list(ours)?.len(),
         timed.rounds,
-        " --- |".repeat(7)
+        " --- |".repeat(10)
     );
     run::publish(&folder, page)
 }
@@ -81,22 +94,42 @@ fn cells(rounds: &[Vec<Speed>]) -> String {
     let rates = [0, 1, 2].map(|who| format!("{:.0}", spread(&|it| rate(it, who))));
     let ratios = [1, 2].map(|who| spread(&|it| rate(it, 0) / rate(it, who)).to_string());
     let costs = [0, 1, 2].map(|who| format!("{:.0}", spread(&|it| it[who].server_us).median));
-    format!("{} | {} | {}", rates.join(" | "), ratios.join(" | "), costs.join(", "))
+    let (over, thread) =
+        (spread(&|it| it[0].server_us / it[2].server_us), spread(&|it| it[0].thread_us));
+    let (rates, ratios, costs) = (rates.join(" | "), ratios.join(" | "), costs.join(", "));
+    format!("{rates} | {ratios} | {costs} | {over} | {:.0}", thread.median)
 }
 
-/// Runs a workload for a second to warm the caches, and then for the measured time.
-fn measure(subject: &Subject, workload: &str, options: &Options) -> io::Result<Speed> {
+/// Runs a workload for a second to warm the caches, and then for the measured time. The work that
+/// the first second has put off is counted too.
+fn measure(
+    subject: &Subject,
+    workload: &str,
+    clients: usize,
+    options: &Options,
+) -> io::Result<Speed> {
     let run = |seconds: usize| {
-        let limits = [format!("--threads={}", options.connections), format!("--time={seconds}")];
+        let limits = [format!("--threads={clients}"), format!("--time={seconds}")];
         output(sysbench(workload, &subject.ports, options).args(limits).arg("run"))
     };
     run(1)?;
-    let before = machine::cpu_seconds(&subject.processes);
+    let threads =
+        || BTreeMap::from_iter(subject.processes.iter().flat_map(|it| machine::cpu_by_thread(*it)));
+    let (before, threads_before) = (machine::cpu_seconds(&subject.processes), threads());
     let report = run(options.timed.seconds)?;
+    subject.settle();
     let cpu = machine::cpu_seconds(&subject.processes) - before;
+    let used = threads()
+        .into_iter()
+        .map(|(id, (_, ns))| ns - threads_before.get(&id).map_or(0, |it| it.1));
+    let busiest = used.fold(0, u64::max) as f64 / 1e9;
     let (count, transactions_per_second) = transactions(&report)
         .ok_or_else(|| io::Error::other(format!("sysbench reported no transactions: {report}")))?;
-    Ok(Speed { transactions_per_second, server_us: cpu * 1e6 / count })
+    Ok(Speed {
+        transactions_per_second,
+        server_us: cpu * 1e6 / count,
+        thread_us: busiest * 1e6 / count,
+    })
 }
 
 /// The count and the rate in a line such as `transactions: 300 (99.50 per sec.)`.
