@@ -62,12 +62,12 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
         return Ok(None);
     }
     let mut query = query(relayed, event)?;
-    // MySQL logs CREATE TABLE ... SELECT as such a statement, followed by the rows.
-    let mut precedes_rows = event.flags & event::INSIDE_TRANSACTION != 0;
-    if let Some(create) = query.text.strip_suffix(b" START TRANSACTION") {
-        (query.text, precedes_rows) = (query.text.slice_ref(create), true);
-    }
-    if (precedes_rows || query.settings.contains(&Setting::ThreadSpecific)) && is_shown(&query) {
+    // CREATE TABLE ... SELECT is logged as such a statement, followed by the rows.
+    let shown = without_start_transaction(&query.text);
+    let may_be_shown = event.flags & event::INSIDE_TRANSACTION != 0
+        || query.settings.contains(&Setting::ThreadSpecific);
+    if shown.is_some() || may_be_shown && is_shown(&query) {
+        query.text = shown.unwrap_or(query.text);
         // The source has written this text itself, but the event has the settings of the session.
         query.client_collation = Collation::Utf8mb4GeneralCi.id();
         query.connection_collation = query.client_collation;
@@ -79,6 +79,18 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
     facts.resolve_temporary(&mut query);
     facts.add_settings(&mut query);
     facts.resolve_zone(&mut query).map(|()| Some(query))
+}
+
+/// MySQL puts these words before the table's options, and a cluster at the end.
+fn without_start_transaction(text: &Bytes) -> Option<Bytes> {
+    const WORDS: &[u8] = b" START TRANSACTION";
+    if !text.starts_with(b"CREATE TABLE ") {
+        return None;
+    }
+    let columns_end = text.windows(2).position(|it| it == b"\n)").map(|at| at + 2);
+    let at = columns_end.filter(|at| text[*at..].starts_with(WORDS));
+    let at = at.or(text.strip_suffix(WORDS).map(<[u8]>::len))?;
+    Some([&text[..at], &text[at + WORDS.len()..]].concat().into())
 }
 
 /// Whether a statement has the form of SHOW CREATE TABLE. A source that logs rows writes that for a
