@@ -44,6 +44,8 @@ use sql_query::store_error;
 use sql_types::{Error, Result};
 
 const FORMAT: u8 = 1;
+/// Begins the name of a database in which a replica fills the new copies of tables.
+const COPY_PREFIX: &str = "_underpin_copy_";
 
 /// A small record as it is stored: a format byte and JSON.
 fn encode(record: &impl Serialize) -> Bytes {

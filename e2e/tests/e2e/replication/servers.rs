@@ -153,10 +153,26 @@ impl Underpin {
         Client::connect(self.addresses[node])
     }
 
-    /// The JSON values in a topic.
+    /// The tables that the first node has copied from its source again, once for each time.
+    pub fn copied_tables(&self) -> Vec<String> {
+        self.logged_tables("has copied a table again")
+    }
+
+    /// The table of each line in the first node's log that has a text.
+    pub fn logged_tables(&self, text: &str) -> Vec<String> {
+        let log = self.nodes.servers.process(0).unwrap().log();
+        let table = |line: &str| {
+            let rest = line.split_once(" table=")?.1.trim_start_matches('"');
+            Some(rest.split(['"', ' ']).next()?.to_owned())
+        };
+        log.lines().filter(|line| line.contains(text)).filter_map(table).collect()
+    }
+
+    /// The JSON values in a topic, without tombstones.
     pub fn topic_values(&self, topic: &str) -> Vec<serde_json::Value> {
         let lines = self.nodes.servers.tell(0, &["topic", "consume", topic]);
-        lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        let values = lines.lines().filter(|line| !line.is_empty());
+        values.map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 }
 

@@ -5,7 +5,7 @@
 //! | `envelope` | one change as records in Debezium's format |
 //! | `reader` | from the binlog to a numbered stream of records |
 //! | `publisher` | from that stream to the topic, exactly once |
-//! | `snapshot` | the rows that exist when a changefeed begins |
+//! | `snapshot` | the rows that exist when a changefeed begins, or that a schema change has not logged |
 //! | `restored` | keeps a restored topic in step with its tables |
 
 mod envelope;
@@ -15,10 +15,10 @@ mod restored;
 mod snapshot;
 
 pub use restored::producers;
-pub use snapshot::Snapshot;
+pub use snapshot::{ReadTables, Snapshot};
 
 use crate::duty::Duty;
-use crate::{Identity, database_error};
+use crate::{COPY_PREFIX, Identity, database_error};
 use futures_util::future::{join_all, select};
 use handle::db::{self, Bucket, Database, Range, Version, Write};
 use kit::metrics::Gauge;
@@ -66,6 +66,21 @@ pub struct Changefeed {
     /// earlier versions go on without, so that a row's records stay in one partition.
     #[serde(default)]
     pub takes_unique_keys: bool,
+    /// How many snapshots of single tables its publishers have begun.
+    #[serde(default)]
+    snapshots_begun: u64,
+    /// The finished ones that the stream has not passed yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    snapshots: Vec<Covered>,
+}
+
+/// The transactions whose changes of a table a snapshot has in their place.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Covered {
+    table: TableName,
+    /// The one whose rows the binlog lacks.
+    first: u64,
+    last: u64,
 }
 
 /// Where a new changefeed begins.
@@ -89,11 +104,24 @@ impl Changefeed {
     pub fn includes(&self, name: &TableName) -> bool {
         includes(&self.tables, name)
     }
+
+    /// Whether it publishes what a transaction has logged about a table. A snapshot is begun in
+    /// the middle of its first transaction, which must keep the numbers of its records.
+    fn publishes(&self, name: &TableName, transaction: u64) -> bool {
+        self.includes(name)
+            && self.covered(name, transaction).is_none_or(|it| it.first == transaction)
+    }
+
+    fn covered(&self, name: &TableName, transaction: u64) -> Option<&Covered> {
+        let covers =
+            |it: &&Covered| it.table == *name && (it.first..=it.last).contains(&transaction);
+        self.snapshots.iter().find(covers)
+    }
 }
 
 /// Whether a changefeed for these tables publishes the changes of one.
 pub fn includes(tables: &[(String, Option<String>)], name: &TableName) -> bool {
-    let is_own = !is_interim_name(&name.name);
+    let is_own = !is_interim_name(&name.name) && !name.database.starts_with(COPY_PREFIX);
     let matches = |(database, table): &(String, Option<String>)| {
         *database == name.database && table.as_ref().map_or(is_own, |it| *it == name.name)
     };
@@ -126,12 +154,12 @@ impl Changefeeds {
     }
 
     /// Lets this node publish when it is elected to.
-    pub fn supervise(self: &Arc<Self>) {
+    pub fn supervise(self: &Arc<Self>, tables: Box<dyn ReadTables>) {
         let this = Arc::clone(self);
         self.db.spawn(async move {
             let first = Range::prefix("").limit(1);
             let has_work = || async { Ok(!this.db.range(&BUCKET, &first).await?.is_empty()) };
-            this.duty.run(has_work, || this.publish_all()).await;
+            this.duty.run(has_work, || this.publish_all(&*tables)).await;
         });
     }
 
@@ -169,6 +197,8 @@ impl Changefeeds {
             progress,
             restores,
             takes_unique_keys: true,
+            snapshots_begun: 0,
+            snapshots: Vec::new(),
         };
         let row = Write::set(crate::encode(&feed));
         match self.db.compare_and_set(&BUCKET, topic, Version::ABSENT, row).await {
@@ -215,7 +245,7 @@ impl Changefeeds {
     }
 
     /// Starts all publishers again whenever a changefeed is created or removed.
-    async fn publish_all(&self) {
+    async fn publish_all(&self, tables: &dyn ReadTables) {
         let _cleared = crate::ClearOnDrop([&self.behind, &self.broken]);
         loop {
             let (Ok(feeds), Ok(identity)) = (self.list().await, Identity::load(&self.store).await)
@@ -223,7 +253,8 @@ impl Changefeeds {
                 self.db.sleep(POLL).await;
                 continue;
             };
-            let publishers = join_all(feeds.iter().map(|it| publisher::run(self, it, &identity)));
+            let publishers =
+                join_all(feeds.iter().map(|it| publisher::run(self, it, &identity, tables)));
             let forever = async {
                 publishers.await;
                 std::future::pending::<()>().await;

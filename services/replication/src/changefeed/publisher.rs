@@ -5,18 +5,25 @@
 //! a failure makes the same batches from the same stretch of the stream, with the same sequence
 //! numbers, so a partition that has its batch ignores the second. The row is replaced only by
 //! compare-and-set, so two publishers cannot begin different rounds.
+//!
+//! Where a schema change has not logged a table's rows, it publishes a [snapshot](super::snapshot)
+//! of that table between two rounds. The stream then lacks the table's changes up to that snapshot.
 
 use super::envelope::is_truncation;
 use super::reader::{Place, Reader};
-use super::{BUCKET, Changefeed, Changefeeds, POLL, check_keys, restored, topic_error};
+use super::snapshot::{ReadTables, Snapshot};
+use super::{BUCKET, Changefeed, Changefeeds, Covered, POLL, check_keys, restored, topic_error};
 use crate::{Identity, database_error, is_transient};
 use futures_util::future::join_all;
 use handle::db::log::{LogId, Rejection};
 use handle::db::{self, Version, Write};
+use kit::ClusterVersion;
 use serde::{Deserialize, Serialize};
+use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use topics::records::{Batch, Compression, Producer};
 use topics::{Record, Round, Topic};
 
@@ -24,6 +31,8 @@ use topics::{Record, Round, Topic};
 pub const ROUND_BYTES: usize = 512 << 10;
 /// Kafka's sequence numbers wrap around after this one.
 const SEQUENCE_MAX: u32 = i32::MAX as u32;
+/// Each attempt at a snapshot may add a whole table to the topic.
+const SNAPSHOT_RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 /// The last round that was begun.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +41,9 @@ pub struct Progress {
     pub done: Place,
     until: Place,
     producer: i64,
+    /// Only a snapshot has another than 0.
+    #[serde(skip)]
+    epoch: i16,
     /// The topic's id, and the number of partitions that the round's records are spread over.
     topic: (String, u32),
     /// For each partition, the sequence number of the round's first record.
@@ -45,6 +57,8 @@ struct Publisher<'a> {
     feeds: &'a Changefeeds,
     feed: Changefeed,
     version: Version,
+    tables: &'a dyn ReadTables,
+    is_in_snapshot: bool,
 }
 
 type Batches = BTreeMap<u32, Vec<Record>>;
@@ -53,6 +67,15 @@ impl Progress {
     pub fn at(transaction: u64) -> Progress {
         let start = Place { transaction, record: 0 };
         Progress { done: start, until: start, ..Progress::default() }
+    }
+
+    /// That of a changefeed's snapshot with this number. Its first record goes to every partition,
+    /// which then refuses the records of earlier snapshots whose publishers are still alive.
+    pub fn of_snapshot(feed: &Changefeed, topic: &Topic) -> Progress {
+        let (generation, epoch) =
+            (feed.snapshots_begun >> 15, feed.snapshots_begun as i16 & i16::MAX);
+        let producer = 1 << 62 | ((feed.id >> 2) ^ generation) as i64;
+        Progress { producer, epoch, topic: describe(topic), ..Progress::default() }
     }
 
     /// Where a publisher with this progress resumes.
@@ -84,27 +107,41 @@ impl Progress {
 }
 
 /// Publishes until the changefeed has been removed.
-pub async fn run(feeds: &Changefeeds, known: &Changefeed, identity: &Identity) {
+pub async fn run(
+    feeds: &Changefeeds,
+    known: &Changefeed,
+    identity: &Identity,
+    tables: &dyn ReadTables,
+) {
     loop {
+        let mut pause = POLL;
         if let Ok(stored) = feeds.db.get(&BUCKET, &known.topic).await {
             let read = |row: db::Versioned| Some((crate::decode(&row.value).ok()?, row.version));
             let found: Option<(Changefeed, _)> = stored.and_then(read);
             let Some((feed, version)) = found.filter(|(it, _)| it.id == known.id) else { return };
-            let mut publisher = Publisher { feeds, feed, version };
-            if let Err(error) = publisher.publish(identity).await
-                && !is_transient(&error)
-                && publisher.feed.error.as_ref() != Some(&error.message)
-            {
-                tracing::error!(topic = known.topic, "a changefeed is stuck: {}", error.message);
-                let error = Some(error.message);
-                let _ = publisher.store(Changefeed { error, ..publisher.feed.clone() }).await;
+            let mut publisher = Publisher { feeds, feed, version, tables, is_in_snapshot: false };
+            match publisher.publish(identity).await {
+                // It has finished a snapshot, and reads the stream without what that covers.
+                Ok(()) => continue,
+                Err(error) if is_transient(&error) => {}
+                Err(error) => {
+                    pause = if publisher.is_in_snapshot { SNAPSHOT_RETRY_PAUSE } else { POLL };
+                    publisher.report(error).await;
+                }
             }
         }
-        feeds.db.sleep(POLL).await;
+        feeds.db.sleep(pause).await;
     }
 }
 
 impl Publisher<'_> {
+    async fn report(&mut self, Error { message, .. }: Error) {
+        if self.feed.error.as_ref() != Some(&message) {
+            tracing::error!(topic = self.feed.topic, "a changefeed is stuck: {message}");
+            let _ = self.store(Changefeed { error: Some(message), ..self.feed.clone() }).await;
+        }
+    }
+
     async fn publish(&mut self, identity: &Identity) -> Result<()> {
         let (feeds, feed) = (self.feeds, self.feed.clone());
         // The cached topic may be one of the same name that was just deleted.
@@ -128,13 +165,41 @@ impl Publisher<'_> {
                 next.renew_producer(feeds, &topic);
                 return self.continue_with(next, identity).await;
             }
-            records = reader.read_some(ROUND_BYTES, POLL).await?;
+            let read = reader.read_some(ROUND_BYTES, POLL).await;
             (next.done, next.until) = (next.until, reader.place());
             // A round keeps the number of partitions that it began with.
             next.topic.1 = topic.partitions;
             next.restored.clear();
-            self.store(Changefeed { progress: next, error: None, ..self.feed.clone() }).await?;
+            let mut feed = Changefeed { progress: next, error: None, ..self.feed.clone() };
+            feed.snapshots.retain(|it| it.last >= feed.progress.done.transaction);
+            records = match (read, reader.unrecorded.take()) {
+                // The publisher of an earlier release would not leave out what a snapshot covers.
+                (Err(_), Some(table)) if feeds.db.cluster_version() >= ClusterVersion::V0_3 => {
+                    return Box::pin(self.publish_snapshot(feed, table)).await;
+                }
+                (read, _) => read?,
+            };
+            self.store(feed).await?;
         }
+    }
+
+    /// `feed` has an empty round at the place where the binlog lacks the table's rows.
+    async fn publish_snapshot(&mut self, feed: Changefeed, table: TableName) -> Result<()> {
+        self.store(Changefeed { snapshots_begun: feed.snapshots_begun + 1, ..feed }).await?;
+        let mut feed = self.feed.clone();
+        self.is_in_snapshot = true;
+        let mut snapshot = Snapshot::of_table(self.feeds, &self.feed, table.clone()).await?;
+        self.tables.read(&mut snapshot).await?;
+        let (rows, name) = (snapshot.count(), format!("{}.{}", table.database, table.name));
+        tracing::info!(
+            topic = feed.topic,
+            table = name,
+            rows,
+            "a changefeed has published a table"
+        );
+        let (first, last) = (feed.next_transaction(), snapshot.last_transaction());
+        feed.snapshots.push(Covered { table, first, last });
+        self.store(feed).await
     }
 
     async fn continue_with(&mut self, progress: Progress, identity: &Identity) -> Result<()> {
@@ -164,7 +229,7 @@ pub async fn append(
     records: Vec<Record>,
     sequences: &mut BTreeMap<u32, u32>,
 ) -> Result<bool> {
-    let Progress { producer, topic: (id, partitions), .. } = progress;
+    let Progress { producer, epoch, topic: (id, partitions), .. } = progress;
     if *id != describe(topic).0 {
         return Ok(false);
     }
@@ -185,7 +250,7 @@ pub async fn append(
     batches.retain(|index, _| !progress.restored.contains(index));
     let appends = batches.iter().map(|(index, records)| {
         let next = sequences.entry(*index).or_default();
-        let producer = Producer { id: *producer, epoch: 0, sequence: *next as i32 };
+        let producer = Producer { id: *producer, epoch: *epoch, sequence: *next as i32 };
         *next = (*next + records.len() as u32) & SEQUENCE_MAX;
         let batch = Batch::encode(records, Compression::None).produced_by(producer, false);
         async move { feeds.topics.partition(topic, *index)?.append(batch, None).await }
@@ -193,6 +258,7 @@ pub async fn append(
     for result in join_all(Vec::from_iter(appends)).await {
         match result {
             Err(topics::Error::Rejected(Rejection::OutOfSequence { .. })) => return Ok(false),
+            Err(topics::Error::Rejected(Rejection::Fenced)) => return Err(Error::deadlock()),
             result => result.map_err(topic_error)?,
         };
     }

@@ -45,6 +45,8 @@ pub struct Reader<'a> {
     shape: Option<Arc<Shape>>,
     /// By the body of the table map.
     shapes: BTreeMap<Bytes, Arc<Shape>>,
+    /// The table for whose sake it has failed, if a snapshot of that lets it go on.
+    pub unrecorded: Option<TableName>,
 }
 
 impl<'a> Reader<'a> {
@@ -54,9 +56,9 @@ impl<'a> Reader<'a> {
         identity: &'a Identity,
         start: Place,
     ) -> Self {
-        let (entries, ready, shape, shapes) = Default::default();
+        let (entries, ready, shape, shapes, unrecorded) = Default::default();
         let decoded = Place { record: 0, ..start };
-        Reader { store, feed, identity, start, decoded, entries, ready, shape, shapes }
+        Reader { store, feed, identity, start, decoded, entries, ready, shape, shapes, unrecorded }
     }
 
     /// Where the next record is.
@@ -138,9 +140,10 @@ impl<'a> Reader<'a> {
             time_ms: entry.time.as_millis() as i64,
         };
         if let event::QUERY | event::WRAPPER = event.kind {
-            let emptied = emptied_tables(&event, self.feed, entry.sequence)?.into_iter();
+            let emptied = emptied_tables(&event, self.feed, entry.sequence, &mut self.unrecorded)?;
+            let emptied = emptied.into_iter().filter(|it| self.feed.publishes(it, entry.sequence));
             let shape = |name| Shape { name, columns: Vec::new(), key: Vec::new() };
-            let shapes = Vec::from_iter(emptied.filter(|it| self.feed.includes(it)).map(shape));
+            let shapes = Vec::from_iter(emptied.map(shape));
             for shape in &shapes {
                 let record = envelope(shape).truncation();
                 self.ready.extend((self.decoded >= self.start).then_some(record));
@@ -157,7 +160,8 @@ impl<'a> Reader<'a> {
             }
             self.shape = Some(Arc::clone(&self.shapes[&event.body]));
         } else if Rows::is_rows(event.kind)
-            && let Some(shape) = self.shape.as_ref().filter(|it| self.feed.includes(&it.name))
+            && let Some(shape) = &self.shape
+            && self.feed.publishes(&shape.name, entry.sequence)
         {
             let envelope = envelope(shape);
             for change in Rows::from_event(&event).map_err(damaged)?.decode_as(shape)? {
@@ -182,27 +186,40 @@ fn of_feed(error: sql_store::Error, transaction: u64) -> Error {
 }
 
 /// The tables whose rows a statement or a notice removes. It fails if the changefeed misses rows.
-fn emptied_tables(event: &Event, feed: &Changefeed, transaction: u64) -> Result<Vec<TableName>> {
-    let (emptied, missed, cause) = if event.kind == event::WRAPPER {
-        let cause = "a schema change has brought or changed rows of";
-        match crate::decode(&event.body)? {
-            Notice::Emptied(table) => (vec![table], Vec::new(), cause),
-            Notice::Unrecorded(table) => (Vec::new(), vec![table], cause),
-        }
-    } else {
-        let (query, _) = Query::from_event(event, false).map_err(damaged)?;
-        // Nearly all statements are a BEGIN, which is not worth reading.
-        let truncated = (query.text != "BEGIN").then(|| query.table_after("TRUNCATE"));
-        let emptied = truncated.flatten().into_iter().chain(query.dropped_tables()).collect();
-        let cascaded = cascaded_tables(&query).unwrap_or_default();
-        (emptied, cascaded, "a cascading foreign key may have changed")
-    };
+fn emptied_tables(
+    event: &Event,
+    feed: &Changefeed,
+    transaction: u64,
+    unrecorded: &mut Option<TableName>,
+) -> Result<Vec<TableName>> {
+    if event.kind == event::WRAPPER {
+        return match crate::decode(&event.body)? {
+            Notice::Emptied(table) => Ok(vec![table]),
+            Notice::Unrecorded(table)
+                if feed.includes(&table) && feed.covered(&table, transaction).is_none() =>
+            {
+                let TableName { database, name } = unrecorded.insert(table);
+                let message = format!(
+                    "Transaction {transaction} has changed the rows of {database}.{name}. The \
+                     changefeed publishes them again once the upgrade has been finalized"
+                );
+                Err(Error::new(1236, message))
+            }
+            Notice::Unrecorded(_) => Ok(Vec::new()),
+        };
+    }
+    let (query, _) = Query::from_event(event, false).map_err(damaged)?;
+    // Nearly all statements are a BEGIN, which is not worth reading.
+    let truncated = (query.text != "BEGIN").then(|| query.table_after("TRUNCATE"));
+    let emptied = truncated.flatten().into_iter().chain(query.dropped_tables()).collect();
+    let missed = cascaded_tables(&query).unwrap_or_default();
     let Some(TableName { database, name }) = missed.iter().find(|it| feed.includes(it)) else {
         return Ok(emptied);
     };
     let message = format!(
-        "In transaction {transaction}, {cause} {database}.{name}, and the binlog lacks those rows. \
-         Let the consumers read the tables again, and create the changefeed again FROM {}",
+        "In transaction {transaction}, a cascading foreign key may have changed {database}.{name}, \
+         and the binlog lacks those rows. Let the consumers read the tables again, and create the \
+         changefeed again FROM {}",
         transaction + 1
     );
     Err(Error::new(1236, message))

@@ -1,7 +1,7 @@
 //! Tells changefeeds what a statement does to rows without writing them one by one.
 //!
 //! Rows that come under a new name or get other values are recorded in the statement's own
-//! transaction, as insertions that replicas skip. If they are too many, the changefeed stops.
+//! transaction, as insertions that replicas skip. If they are too many, the changefeed takes a snapshot.
 
 use super::copy::Batches;
 use super::operation::Operation;

@@ -48,6 +48,7 @@ mod settings;
 mod witness;
 
 use crate::engine::Engine;
+use crate::statements::changefeeds::TableReader;
 use std::sync::Arc;
 
 /// Lets this node run the replica and the changefeeds when it is elected to.
@@ -55,5 +56,5 @@ pub fn start(engine: &Arc<Engine>) {
     let shared = Arc::clone(engine);
     let open = Box::new(move || applier::open(Arc::clone(&shared)));
     engine.replication.replica.supervise(&engine.context, open);
-    engine.replication.changefeeds.supervise();
+    engine.replication.changefeeds.supervise(Box::new(TableReader(Arc::clone(engine))));
 }

@@ -2,17 +2,30 @@
 
 use crate::access;
 use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use crate::engine::Engine;
 use crate::listing::{Listing, row};
 use crate::session::Session;
 use crate::syntax::replication::ChangefeedCommand;
 use crate::text::quote_name;
 use bytes::Bytes;
-use replication::changefeed::{Changefeed, Snapshot, includes};
+use futures_util::future::BoxFuture;
+use replication::changefeed::{Changefeed, ReadTables, Snapshot};
 use sql_query::{Environment, TableWriter, store_error};
 use sql_store::{Isolation, Mode, Wait};
 use sql_types::{Context, Error, Result};
 use std::sync::Arc;
 use topics::permissions::{self, MANAGE, WRITE};
+
+/// Reads tables for the snapshots of running changefeeds.
+pub struct TableReader(pub Arc<Engine>);
+
+impl ReadTables for TableReader {
+    fn read<'a>(&'a self, snapshot: &'a mut Snapshot<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(
+            async move { read(&mut Session::internal(Arc::clone(&self.0)).await?, snapshot).await },
+        )
+    }
+}
 
 pub async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result<()> {
     let feeds = Arc::clone(&session.engine.replication.changefeeds);
@@ -34,7 +47,11 @@ pub async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result
             let _creator = locked.map_err(store_error)?;
             match start {
                 Some(start) => feeds.create(topic, tables.clone(), *start).await,
-                None => create_with_snapshot(session, topic, tables).await,
+                None => {
+                    let mut snapshot = Snapshot::begin(&feeds, topic, tables).await?;
+                    read(session, &mut snapshot).await?;
+                    snapshot.finish().await
+                }
             }
         }
         ChangefeedCommand::Drop { topic, if_exists } => {
@@ -46,12 +63,7 @@ pub async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result
     }
 }
 
-async fn create_with_snapshot(
-    session: &mut Session,
-    topic: &str,
-    tables: &[(String, Option<String>)],
-) -> Result<()> {
-    let engine = Arc::clone(&session.engine);
+async fn read(session: &mut Session, snapshot: &mut Snapshot<'_>) -> Result<()> {
     // The definitions must be those of the snapshot.
     let (transaction, at) = loop {
         let txn = session.store.begin(Isolation::RepeatableRead);
@@ -62,9 +74,9 @@ async fn create_with_snapshot(
         }
     };
     let (catalog, context) = (Arc::clone(&session.catalog), &mut Context::new(0, 0));
-    let mut snapshot = Snapshot::begin(&engine.replication.changefeeds, topic, tables, at).await?;
+    snapshot.read_at(at);
     let all = catalog.objects.values().filter_map(|object| object.as_table());
-    for table in all.map(|it| &it.table).filter(|it| includes(tables, &it.name)) {
+    for table in Vec::from_iter(all.map(|it| &it.table).filter(|it| snapshot.includes(&it.name))) {
         let reader = TableWriter::new(Arc::clone(table), session, context)?;
         let (mut after, mut size) = (None::<Bytes>, BATCH_ROWS_FIRST);
         loop {
@@ -78,7 +90,7 @@ async fn create_with_snapshot(
             (after, size) = (Some(last.key.clone()), next_batch(&rows));
         }
     }
-    snapshot.finish(tables.to_vec()).await
+    Ok(())
 }
 
 pub async fn listing(session: &Session) -> Result<Listing> {

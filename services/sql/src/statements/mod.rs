@@ -15,7 +15,7 @@
 //! | `changefeeds` | CREATE, DROP and SHOW CHANGEFEED |
 
 pub mod accounts;
-mod changefeeds;
+pub mod changefeeds;
 pub mod lock_tables;
 pub mod promotion;
 mod replica_status;

@@ -231,18 +231,19 @@ async fn a_new_type_publishes_rows_again_only_if_one_has_another_generated_value
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changefeed_stops_at_rows_that_a_definition_has_not_recorded() {
+async fn a_snapshot_replaces_the_rows_that_a_definition_has_not_recorded() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
-    let script = "CREATE TABLE u (a INT); INSERT INTO u VALUES (1); RENAME TABLE u TO t;
-        CREATE CHANGEFEED t FOR d.t FROM START; CREATE CHANGEFEED u FOR d.u FROM START";
+    let script = "CREATE TABLE u (a INT); CREATE TABLE other (a INT); INSERT INTO u VALUES (1);
+        RENAME TABLE u TO t; INSERT INTO t VALUES (2); INSERT INTO other VALUES (7);
+        UPDATE t SET a = 3 WHERE a = 1; CREATE CHANGEFEED f FROM START";
     let session = &mut session(&engine).await;
     run(session, script).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(60)).await;
-    let listing = run(session, "SHOW CHANGEFEEDS").await.unwrap();
-    assert!(listing.lines().next().unwrap().contains("changed rows of d.t"), "{listing}");
-    run(session, "DROP CHANGEFEED t").await.unwrap();
-    assert_eq!(summary(&engine, "u").await, ["c u {a:1}", "t u"]);
+    let mut expected = vec!["c u {a:1}", "t u", "t t", "r t {a:3}", "r t {a:2}", "c other {a:7}"];
+    assert_eq!(summary(&engine, "f").await, expected);
+    run(session, "DELETE FROM t WHERE a = 2").await.unwrap();
+    expected.push("d t {a:2}");
+    assert_eq!(summary(&engine, "f").await, expected);
 }
 
 #[tokio::test(start_paused = true)]
