@@ -2,7 +2,7 @@
 
 Each script has a database of its own, and all go through one stream. When the replica stops, the
 reason is counted and the replica goes on after that script. The rows of the others are read from
-both servers with plain queries.
+both servers with plain queries, without virtual columns if the replica has warned of one.
 """
 
 import argparse
@@ -10,6 +10,7 @@ import re
 import sys
 import time
 from collections import Counter
+from pathlib import Path
 
 import pymysql
 from script import Script
@@ -63,12 +64,13 @@ class Server:
         )
         self.rows("START REPLICA")
 
-    def dump(self, database: str) -> dict[str, list[Row]]:
+    def dump(self, database: str, has_virtuals: bool) -> dict[str, list[Row]]:
         """The names of each table's columns, and then its sorted rows."""
         tables = {}
         for (name,) in self.rows(f"SHOW TABLES FROM {database}"):
             table = f"{database}.{name.decode()}"
-            shown = [(it[0].decode(), it[1]) for it in self.rows(f"SHOW COLUMNS FROM {table}")]
+            columns = self.rows(f"SHOW COLUMNS FROM {table}")
+            shown = [(c[0].decode(), c[1]) for c in columns if has_virtuals or b"VIRT" not in c[5]]
             reals = [ty.startswith((b"float", b"double")) for _, ty in shown]
             items = [exact(column, ty) for column, ty in shown]
             rows = [
@@ -86,19 +88,25 @@ def exact(column: str, ty: bytes) -> str:
     return f"CAST({column} AS BINARY)" if b"char" in ty or b"text" in ty else column
 
 
-def catch_up(source: Server, replica: Server, ends: list[tuple[str, int]]) -> dict[int, str]:
-    """Lets the replica reach the last end, and returns why it has stopped before which ends."""
+def catch_up(source: Server, replica: Server, ends: dict[str, tuple[str, int]]) -> dict[str, str]:
+    """Takes the end of each database's events. Returns why the replica has stopped in which."""
     stops, deadline = {}, time.monotonic() + PATIENCE_SECONDS
     while time.monotonic() < deadline:
         status = replica.status()
         assert status["Replica_IO_Running"] != "No", status["Last_IO_Error"]
         applied = status["Relay_Source_Log_File"], int(status["Exec_Source_Log_Pos"])
-        if applied >= ends[-1]:
+        if applied >= max(ends.values()) and not status.get("Copying_Tables"):
             return stops
         if status["Replica_SQL_Running"] == "No":
-            number = next(number for number, end in enumerate(ends) if end > applied)
-            stops[number] = status["Last_SQL_Error"]
-            replica.follow(source, ends[number])
+            error = status["Last_SQL_Error"]
+            if failed_copy := re.match(r"Could not copy `(\w+)`", error):
+                stops[failed_copy[1]] = error
+                source.rows(f"DROP DATABASE {failed_copy[1]}")
+                replica.rows("START REPLICA")
+            else:
+                database = next(database for database, end in ends.items() if end > applied)
+                stops[database] = error
+                replica.follow(source, ends[database])
         time.sleep(0.1)
     raise TimeoutError(f"the replica is behind: {replica.status()}")
 
@@ -111,8 +119,9 @@ def reason(error: str) -> str:
     return re.sub(r"\d+", "N", error.split(";")[0 if "Could not execute" not in error else 1])[:150]
 
 
-def difference(source: Server, replica: Server, database: str) -> str | None:
-    theirs, ours = source.dump(database), replica.dump(database)
+def difference(source: Server, replica: Server, database: str, log: str) -> str | None:
+    has_warned = re.search(rf'virtual column itself.* table="?{database}\.', log) is not None
+    theirs, ours = (server.dump(database, not has_warned) for server in (source, replica))
     for table in sorted(theirs.keys() | ours.keys()):
         expected, found = theirs.get(table, []), ours.get(table, [])
         if expected != found:
@@ -129,6 +138,7 @@ def main() -> None:
     parser.add_argument("--scripts", type=int, default=2000)
     parser.add_argument("--seed", type=int, default=1, help="that of the first script")
     parser.add_argument("--stops-percent-max", type=float, default=100)
+    parser.add_argument("--log", type=Path, required=True, help="that of the Underpin node")
     parser.add_argument("--verbose", action="store_true", help="show each stop")
     options = parser.parse_args()
     source, replica = Server(options.source_port), Server(options.replica_port)
@@ -142,27 +152,29 @@ def main() -> None:
     # For each script that has only row events, whether it has stopped the replica.
     with_rows: list[bool] = []
     for first in range(0, len(seeds), BATCH):
-        scripts, ends = [], []
+        scripts, ends = [], {}
         for seed in seeds[first : first + BATCH]:
             with source.connect() as connection:
                 scripts.append(Script(connection, source.flavor, seed))
                 scripts[-1].run()
-            ends.append(source.position())
+            ends[scripts[-1].database] = source.position()
         stops = catch_up(source, replica, ends)
-        for number, script in enumerate(scripts):
+        log = options.log.read_text(errors="replace")
+        for script in scripts:
+            stop = stops.get(script.database)
             statements += len(script.statements)
             if "SET binlog_format = MIXED" not in script.statements:
-                with_rows.append(number in stops)
-            if number in stops:
-                reasons[reason(stops[number])] += 1
+                with_rows.append(stop is not None)
+            if stop is not None:
+                reasons[reason(stop)] += 1
                 if options.verbose:
-                    print(f"{script.database} stops: {stops[number]:.600}", flush=True)
-            elif found := difference(source, replica, script.database):
+                    print(f"{script.database} stops: {stop:.600}", flush=True)
+            elif found := difference(source, replica, script.database, log):
                 silent += 1
                 print(f"DIFFERENT: {found}\n" + ";\n".join(script.statements), flush=True)
         for script in scripts:
-            source.rows(f"DROP DATABASE {script.database}")
-        catch_up(source, replica, [source.position()])
+            source.rows(f"DROP DATABASE IF EXISTS {script.database}")
+        catch_up(source, replica, {"": source.position()})
     percent = 100 * reasons.total() / len(seeds)
     print(
         f"{source.flavor} to {replica.flavor}: {len(seeds)} scripts with {statements} statements, "

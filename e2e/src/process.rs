@@ -50,6 +50,11 @@ impl Process {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
+    /// The file that has that text.
+    pub fn log_path(&self) -> &Path {
+        &self.log
+    }
+
     /// What it said on standard error since it was started.
     pub fn said(&self) -> String {
         let log = fs::read(&self.log).unwrap_or_default();

@@ -79,7 +79,10 @@ impl sql_query::Session for Session {
         if self.overlay.is_some() {
             return Vec::new();
         }
-        self.catalog.children(parent).map(|child| Arc::clone(&child.table)).collect()
+        // The rows of a table that a replica copies again do not belong to those of the others.
+        let copied = &self.replication.copied;
+        let children = self.catalog.children(parent).map(|child| Arc::clone(&child.table));
+        children.filter(|child| copied.contains(&child.name) == copied.contains(parent)).collect()
     }
 
     fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
@@ -214,7 +217,6 @@ impl sql_query::Session for Session {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<()> {
-        binlog::virtual_dates::check_mariadb_row(self, table, before, after)?;
         binlog::row_changed(self, transaction, table, (before, after))
     }
 
@@ -226,7 +228,6 @@ impl sql_query::Session for Session {
         after: Option<&[Value]>,
     ) -> Result<()> {
         before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
-        binlog::virtual_dates::check_mariadb_row(self, table, before, after)?;
         binlog::for_changefeeds(self, transaction, table, (before, after))?;
         let Some(update) = before.zip(after) else { return Ok(()) };
         binlog::assertion::record_cascade(self, transaction, table, update)

@@ -16,6 +16,7 @@ fn run(underpin: &Underpin, ends: [SocketAddr; 2], scripts: u64, stops_percent_m
     let mut command = underpin.nodes.client(place::python());
     command.arg("../replication_scripts/main.py").args(ends.map(|it| it.port().to_string()));
     command.arg(format!("--scripts={scripts}"));
+    command.arg("--log").arg(underpin.nodes.servers.process(0).unwrap().log_path());
     command.arg(format!("--seed={}", place::number("UNDERPIN_SEED", 1)));
     command.arg(format!("--stops-percent-max={stops_percent_max}"));
     assert!(command.status().unwrap().success());

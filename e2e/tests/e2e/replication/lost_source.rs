@@ -5,7 +5,7 @@ use super::{BY_GTID, LEDGER};
 use underpin_e2e::wait;
 
 #[test]
-fn a_dead_source_need_not_confirm_values_that_the_replica_keeps() {
+fn a_replica_is_not_promoted_with_a_table_that_its_dead_source_would_have_to_send() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
     source.run(LEDGER);
@@ -14,18 +14,19 @@ fn a_dead_source_need_not_confirm_values_that_the_replica_keeps() {
     replica.run("STOP REPLICA SQL_THREAD");
     source.run(
         "SET binlog_format = ROW;
-        CREATE TABLE shop.t (id INT PRIMARY KEY, g DECIMAL(20, 4) AS (id / 7) STORED);
-        INSERT INTO shop.t (id) VALUES (1);\nALTER TABLE shop.t ADD n INT;
-        INSERT INTO shop.t (id, n) VALUES (2, 2)",
+        CREATE TABLE shop.t (id INT PRIMARY KEY);\nINSERT INTO shop.t VALUES (1);
+        ALTER TABLE shop.t ADD u CHAR(36) DEFAULT (UUID())",
     );
-    let (rows, status) = (source.rows("SELECT * FROM shop.t"), source.rows("SHOW MASTER STATUS"));
-    let end = text(&status[0][1]);
+    let end = text(&source.rows("SHOW MASTER STATUS")[0][1]);
     wait::until("the relay log", PATIENCE, || {
         (replica.status()["Read_Source_Log_Pos"] == end).then_some(())
     });
     drop(maria);
-    replica.run("START REPLICA SQL_THREAD;\nPROMOTE REPLICA WITHOUT FENCING");
-    assert_eq!(replica.rows("SELECT * FROM shop.t"), rows);
+    assert_eq!(replica.error("PROMOTE REPLICA WITHOUT FENCING"), 1872);
+    assert!(replica.status()["Copying_Tables"].starts_with("shop.t: "));
+    replica.run("STOP REPLICA;\nRESET REPLICA ALL");
+    assert!(text(&replica.rows("SHOW WARNINGS")[0][2]).contains("shop.t lacks changes"));
+    replica.run("SET GLOBAL read_only = OFF;\nINSERT INTO shop.t VALUES (2)");
 }
 
 #[test]

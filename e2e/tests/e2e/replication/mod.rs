@@ -11,6 +11,7 @@ mod logged;
 mod lost_source;
 mod migration;
 mod parting;
+mod recopy;
 mod restored;
 mod search;
 mod servers;

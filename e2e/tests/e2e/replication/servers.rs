@@ -88,7 +88,8 @@ impl Client {
                 "{status:#?}"
             );
             let total = self.0.query_first::<String, _>("SELECT amount FROM shop.total").ok()??;
-            (total == expected).then_some(())
+            let is_copying = self.try_status().ok()?.remove("Copying_Tables");
+            (total == expected && is_copying.is_none_or(|it| it.is_empty())).then_some(())
         })
         .unwrap_or_else(|| panic!("the replica is behind: {:#?}", self.status()));
     }

@@ -62,8 +62,6 @@ pub enum Setting {
     ThreadSpecific,
     /// `sql_auto_is_null` is on.
     AutoIsNull,
-    /// `lc_time_names` is not `en_US`.
-    Locale,
     /// `explicit_defaults_for_timestamp` is off.
     ImplicitTimestamps,
     /// The mode `PAD_CHAR_TO_FULL_LENGTH`.
@@ -255,7 +253,7 @@ impl Query {
                 self.server_collation = status.u16()?;
             }
             5 => self.time_zone = Some(text(&status.prefixed(1)?)),
-            7 => self.note(Setting::Locale, status.u16()? != 0),
+            7 => drop(status.u16()?),
             // MariaDB has its own number for the microseconds.
             13 | 128 => self.now_micros += status.little(3)? as i64,
             16 => self.note(Setting::ImplicitTimestamps, status.u8()? == 0),

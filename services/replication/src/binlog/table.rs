@@ -72,7 +72,6 @@ pub struct Rows {
     pub lacks_transactions: bool,
     /// Whether they may be those of a REPLACE.
     pub may_replace: bool,
-    pub is_from_cluster: bool,
     /// For the old and the new rows, if it has them, a bit for each column that they have.
     present: [Option<Bytes>; 2],
     /// Whether each new row begins with options.
@@ -233,7 +232,6 @@ impl Rows {
             table_id,
             foreign_key_checks: flags & NO_FOREIGN_KEY_CHECKS == 0,
             unique_checks: flags & NO_UNIQUE_CHECKS == 0,
-            is_from_cluster: event.flags & event::FROM_CLUSTER != 0,
             may_replace: event.flags & event::NO_REPLACE == 0,
             lacks_transactions: event.flags & event::NO_TRANSACTIONS != 0,
             present,

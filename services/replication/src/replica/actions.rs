@@ -30,14 +30,17 @@ pub enum Action<R> {
     Prepare(String, Vec<Event>),
     /// Removes them.
     Forget(String),
+    /// Keeps a table map and a row event until their table has been copied.
+    Defer(Vec<Event>),
 }
 
-pub type Encoded = (Arc<TableMap>, Rows);
+/// Rows with their table map, and the events of both.
+pub type Encoded = (Arc<TableMap>, Rows, Vec<Event>);
 
 /// Reads the events of one transaction, which may come in several parts.
 #[derive(Default)]
 pub struct Reader {
-    maps: BTreeMap<u64, Arc<TableMap>>,
+    maps: BTreeMap<u64, (Arc<TableMap>, Event)>,
     /// The events that belong to the next statement.
     context: Vec<Event>,
     /// How often each name has been given to a savepoint.
@@ -127,7 +130,7 @@ impl Reader {
                     let copy = Event { body: Bytes::copy_from_slice(&event.body), ..*event };
                     let mut map = TableMap::from_event(&copy).map_err(damaged)?;
                     map.is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
-                    self.maps.insert(map.id, Arc::new(map));
+                    self.maps.insert(map.id, (Arc::new(map), copy));
                 }
                 kind if Rows::is_rows(kind) => actions.extend(self.rows(event, facts, filter)?),
                 event::INTVAR | event::USER_VARIABLE => self.context.push(event.clone()),
@@ -150,12 +153,13 @@ impl Reader {
             return Ok(None);
         }
         let no_map = || Error::new(1610, "a row event has no table map");
-        let map = self.maps.get(&rows.table_id).ok_or_else(no_map)?;
+        let (map, map_event) = self.maps.get(&rows.table_id).ok_or_else(no_map)?;
         if !filter.has_table(&map.name) {
             return filter.check_left_out(&map.name, facts).map(|()| None);
         }
         let is_replicated = !SYSTEM_DATABASES.contains(&map.name.database.as_str());
-        Ok(is_replicated.then(|| Action::Rows((Arc::clone(map), rows))))
+        let events = vec![map_event.clone(), event.clone()];
+        Ok(is_replicated.then(|| Action::Rows((Arc::clone(map), rows, events))))
     }
 
     fn statement(

@@ -8,31 +8,35 @@
 //!
 //! A statement that changes a definition runs alone, and stores the position through its
 //! [`Claim`]. What cannot be applied stops the applier; all before it is committed.
+//!
+//! The events of tables that are being [copied again](super::recopy) are skipped up to the copy's
+//! snapshot. After it, their row events are deferred, and statements wait for the end of the copy.
 
 use super::actions::{self, Action, Encoded};
 use super::facts::Facts;
 use super::filter::Filter;
+use super::recopy::Recopy;
 use super::relay::{self, Gtid, Relayed};
+use super::schema_change::{SchemaChange, check_filter};
+use super::session::{Changes, Claim, ForeignKey, Session};
 use super::state::{Applied, Config};
 use super::stream::EventStream;
-use super::subject::Subject;
+use super::subject::{self, Subject};
 use super::triggers::Trigger;
-use super::triggers::Triggers;
 use super::verifier::Verifier;
 use super::xa::{self, Keeper, Phase};
-use super::{Replica, database_error, is_transient, missing, renames};
+use super::{Replica, database_error, is_transient, renames};
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
-use crate::binlog::statement::Statement;
 use crate::binlog::table::{Gaps, RowChange};
 use crate::source::Origin;
-use futures_util::future::BoxFuture;
 use sql_query::schema::{Table, TableName};
 use sql_query::store_error;
 use sql_store::{Isolation, Savepoint, Transaction, View};
 use sql_types::{Error, Result};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A batch takes further transactions until their events have this size.
@@ -43,114 +47,8 @@ const POLL: Duration = Duration::from_secs(1);
 const HOLD_POLL: Duration = Duration::from_millis(20);
 /// The most segments that are read at once.
 const SEGMENTS_MAX: usize = 64;
-
-/// What the applier needs of the SQL engine.
-pub trait Session: Send {
-    /// Locks a table's definition and all its rows for the transaction, and returns it.
-    fn open<'a>(
-        &'a mut self,
-        txn: &'a Transaction,
-        name: &'a TableName,
-    ) -> BoxFuture<'a, Result<Arc<Table>>>;
-
-    /// Reads ahead what these changes will need. `continues` says that they follow the last ones in
-    /// one transaction of the source. Otherwise it frees what it has kept for those.
-    fn prefetch<'a>(
-        &'a mut self,
-        txn: &'a Transaction,
-        all: &'a [&'a Changes],
-        continues: bool,
-    ) -> BoxFuture<'a, Result<()>>;
-
-    /// Changes rows of a table that has been opened.
-    fn apply<'a>(
-        &'a mut self,
-        txn: &'a Transaction,
-        changes: &'a Changes,
-    ) -> BoxFuture<'a, Result<()>>;
-
-    /// Whether these changes of a table that has been opened may cascade to other rows.
-    fn may_cascade(&self, changes: &Changes) -> bool;
-
-    /// Runs a statement that changes rows. It fails if the result could differ from the source's.
-    fn execute<'a>(
-        &'a mut self,
-        txn: &'a Transaction,
-        statement: &'a Statement,
-        triggers: Triggers<'a>,
-    ) -> BoxFuture<'a, Result<()>>;
-
-    /// Runs a statement that changes a definition. The statement must call [`Claim::store`] in the
-    /// transaction that gives it its effect.
-    fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>>;
-
-    /// Fails if a table that passes the filter has a foreign key to one that does not.
-    fn check_filter<'a>(&'a mut self, filter: &'a Filter) -> BoxFuture<'a, Result<()>>;
-
-    /// Whether `read_only` is off.
-    fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>>;
-
-    /// Turns `read_only` off.
-    fn make_writable(&mut self) -> BoxFuture<'_, Result<()>>;
-}
-
-/// The rows of one event.
-pub struct Changes {
-    /// Their table.
-    pub table: Arc<Table>,
-    /// The changes, in order.
-    pub rows: Vec<RowChange>,
-    /// What they lack.
-    pub gaps: Gaps,
-    /// `foreign_key_checks`.
-    pub foreign_key_checks: bool,
-    /// Whether the source's table has an engine without transactions, such as MyISAM.
-    pub lacks_transactions: bool,
-    /// Whether they are from a session in which MariaDB buffers inserts, and may discard them.
-    pub may_be_buffered: bool,
-    /// Whether MariaDB has logged them.
-    pub is_mariadb: bool,
-    /// Whether Underpin has logged them.
-    pub is_from_cluster: bool,
-}
-
-/// The step of the applier's position that goes with one statement.
-#[derive(Clone)]
-pub struct Claim {
-    before: Applied,
-    after: Applied,
-    origin: Origin,
-}
-
-impl Claim {
-    /// Moves the position in this transaction. It fails if another applier has moved it.
-    pub async fn store(&self, txn: &Transaction) -> Result<()> {
-        if Applied::lock(txn).await? != self.before {
-            return Err(Error::deadlock());
-        }
-        self.after.write(txn)
-    }
-
-    /// Whether the source's binlog has such a statement after this one.
-    pub async fn is_followed_by(
-        &self,
-        replica: &Replica,
-        is_such: impl Fn(&Query) -> bool + Send + Sync,
-    ) -> Result<bool> {
-        let source = replica.source().await?.ok_or_else(super::control::no_source)?;
-        super::tail::has_statement(&source, self.after.coordinates.clone(), is_such).await
-    }
-
-    /// Whether the statement is from a [saved binlog](super::replay), which Underpin has written.
-    pub fn is_saved(&self) -> bool {
-        self.after.epoch == super::replay::EPOCH
-    }
-
-    /// Where the statement came from, for [`Recorder::origin`](crate::source::Recorder::origin).
-    pub fn origin(&self) -> Vec<u8> {
-        self.origin.to_event().encode().into()
-    }
-}
+/// The code of the error with which a step says that its transaction must wait for a copy.
+const AWAITS_COPY: u16 = 3016;
 
 pub struct Applier<'a> {
     replica: &'a Replica,
@@ -163,6 +61,10 @@ pub struct Applier<'a> {
     /// The XA transactions that the current batch prepares, or with `None` ends.
     prepared: BTreeMap<String, Option<Vec<Event>>>,
     verifier: Verifier,
+    /// As of the current batch, with that batch's changes.
+    recopy: Recopy,
+    /// The foreign keys with which `recopy` was completed, unless a definition has run since.
+    foreign_keys: Option<Vec<ForeignKey>>,
 }
 
 /// Consecutive segments of the relay log.
@@ -213,8 +115,45 @@ impl Window {
 
 impl<'a> Applier<'a> {
     pub fn new(replica: &'a Replica, config: &'a Config, session: Box<dyn Session>) -> Applier<'a> {
-        let (tables, facts, prepared, verifier) = Default::default();
-        Applier { replica, config, session, tables, facts, prepared, verifier }
+        let (tables, facts, prepared, verifier, recopy, foreign_keys) = Default::default();
+        Applier {
+            replica,
+            config,
+            session,
+            tables,
+            facts,
+            prepared,
+            verifier,
+            recopy,
+            foreign_keys,
+        }
+    }
+
+    /// One for [`Applier::apply_deferred`], whose tables have just been copied.
+    pub fn for_copies(
+        replica: &'a Replica,
+        config: &'a Config,
+        mut session: Box<dyn Session>,
+        tables: BTreeSet<TableName>,
+    ) -> Applier<'a> {
+        let verifier = Verifier::trusting(&tables);
+        session.set_copied(tables);
+        Applier { verifier, facts: config.facts.clone(), ..Applier::new(replica, config, session) }
+    }
+
+    /// Applies row events that another applier has deferred.
+    pub async fn apply_deferred(
+        &mut self,
+        txn: &Transaction,
+        reader: &mut actions::Reader,
+        relayed: &Relayed,
+        events: &[Event],
+    ) -> Result<()> {
+        self.tables.clear();
+        let actions = reader.read(relayed, events, &self.facts, &Filter::default())?;
+        let actions = self.decode_rows(txn, (relayed, 0), actions, false).await?;
+        self.session.prefetch(txn, &rows_of(&actions), false).await?;
+        self.apply_whole(txn, &actions).await
     }
 
     /// Runs until something fails.
@@ -222,7 +161,7 @@ impl<'a> Applier<'a> {
         let (db, epoch) = (&self.replica.db, self.config.epoch);
         let (mut deleted_at, mut has_garbage, mut count) = (db.now(), true, 1);
         let mut applied = Applied::read(&self.begin(), View::Newest).await?.within(self.config);
-        self.session.check_filter(self.config.filter()).await?;
+        check_filter(&mut *self.session, self.config.filter()).await?;
         loop {
             let number = applied.segment;
             if has_garbage && db.now() >= deleted_at + POLL {
@@ -238,10 +177,39 @@ impl<'a> Applier<'a> {
             }
             let window = Window { first: number, segments };
             while window.segment(&applied).is_some() {
-                applied = self.step(&window).await?;
+                match self.step(&window).await {
+                    Err(error) if error.code == AWAITS_COPY => self.await_copy().await?,
+                    next => applied = next?,
+                }
             }
             (has_garbage, count) = (true, window.next_count());
         }
+    }
+
+    /// Waits until the copy that is under way has ended or failed.
+    async fn await_copy(&mut self) -> Result<()> {
+        let id = self.recopy.snapshot_id();
+        self.replica.awaited_snapshot.store(id.unwrap_or_default(), Ordering::Relaxed);
+        while self.replica.recopy().await?.snapshot_id() == id {
+            self.replica.db.sleep(POLL / 10).await;
+        }
+        Ok(())
+    }
+
+    /// Takes the tables that are being copied, and adds those that cascades link with them.
+    async fn set_recopy(&mut self, mut recopy: Recopy) -> Result<()> {
+        let known = self.recopy.names();
+        if recopy.is_empty() {
+            self.foreign_keys = None;
+        } else if self.foreign_keys.is_none() || recopy.names() != known {
+            let keys = self.foreign_keys.insert(self.session.foreign_keys().await?);
+            recopy.complete(keys, self.config.filter());
+        }
+        if recopy.names() != known {
+            self.session.set_copied(recopy.names());
+        }
+        self.recopy = recopy;
+        Ok(())
     }
 
     /// Applies one batch or one statement, and returns the position afterwards.
@@ -259,6 +227,8 @@ impl<'a> Applier<'a> {
         self.facts = facts;
         self.tables.clear();
         self.prepared.clear();
+        let stored_recopy = Recopy::load(&txn).await?;
+        self.set_recopy(stored_recopy.clone()).await?;
         let (mut applied, mut origin, mut bytes) = (stored.clone().within(self.config), None, 0);
         let (mut batch, mut is_first) = (Vec::new(), true);
         while let Some(segment) = window.segment(&applied).filter(|_| bytes < BATCH_BYTES) {
@@ -292,6 +262,10 @@ impl<'a> Applier<'a> {
                     Ok(Some(_)) if !is_first => break,
                     Ok(Some(query)) => {
                         txn.rollback().await;
+                        let subject = Subject::of(&query);
+                        if subject != Subject::Other && self.recopy.is_after_snapshot(relayed) {
+                            return Err(awaits_copy());
+                        }
                         let checked = renames::check_definition(&self.replica.db, relayed).await;
                         checked.map_err(|it| explain(relayed, it))?;
                         applied.event += 1;
@@ -299,7 +273,8 @@ impl<'a> Applier<'a> {
                             finish(&mut applied, segment);
                         }
                         let claim = Claim { before: stored, after: applied, origin: joined };
-                        return self.define(query, claim).await.map_err(|it| explain(relayed, it));
+                        let defined = Box::pin(self.define((relayed, query), &subject, claim));
+                        return defined.await.map_err(|it| explain(relayed, it));
                     }
                     Err(error) => Err(error),
                 };
@@ -315,6 +290,9 @@ impl<'a> Applier<'a> {
             (applied, origin) = earlier;
         }
         origin.map(|origin| origin.record(&txn)).transpose()?;
+        if self.recopy != stored_recopy {
+            self.recopy.write(&txn)?;
+        }
         applied.write(&txn)?;
         txn.commit().await.map(|_| applied).map_err(store_error)
     }
@@ -440,15 +418,21 @@ impl<'a> Applier<'a> {
         let mut decoded = Vec::new();
         for action in actions {
             decoded.push(match action {
-                Action::Rows((map, rows)) => {
+                Action::Rows((map, _, events)) if self.recopy.has(&map.name) => {
+                    match self.recopy.is_after_snapshot(relayed) {
+                        true => Action::Defer(events),
+                        false => continue,
+                    }
+                }
+                Action::Rows((map, rows, _)) => {
                     let (name, foreign_key_checks) = (&map.name, rows.foreign_key_checks);
                     if !self.tables.contains_key(name) {
                         let table = self.session.open(txn, name).await;
                         self.tables.insert(name.clone(), table.map_err(|it| within(name, it))?);
                     }
                     let table = Arc::clone(&self.tables[name]);
-                    let (lacks_transactions, may_replace, is_from_cluster) =
-                        (rows.lacks_transactions, rows.may_replace, rows.is_from_cluster);
+                    let (lacks_transactions, may_replace) =
+                        (rows.lacks_transactions, rows.may_replace);
                     let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                     let may_be_buffered = is_mariadb && !foreign_key_checks && !rows.unique_checks;
                     let place = (relayed, segment);
@@ -472,11 +456,12 @@ impl<'a> Applier<'a> {
                         lacks_transactions,
                         may_be_buffered,
                         is_mariadb,
-                        is_from_cluster,
                     })
                 }
                 Action::Statement(statement) => {
-                    if was_prepared {
+                    if !self.recopy.is_empty() && self.skips(relayed, &statement.query).await? {
+                        continue;
+                    } else if was_prepared {
                         xa::check_statement(&statement.query)?;
                     }
                     Action::Statement(statement)
@@ -485,9 +470,38 @@ impl<'a> Applier<'a> {
                 Action::RollbackTo(name) => Action::RollbackTo(name),
                 Action::Prepare(id, events) => Action::Prepare(id, events),
                 Action::Forget(id) => Action::Forget(id),
+                Action::Defer(events) => Action::Defer(events),
             });
         }
         Ok(decoded)
+    }
+
+    /// Whether a statement event depends on a table that is being copied. Its own is copied too then.
+    async fn skips(&mut self, relayed: &Relayed, query: &Query) -> Result<bool> {
+        let (words, recopy) = (subject::names(query), &self.recopy);
+        let written =
+            if let Subject::Rows(table) = Subject::of(query) { Some(table) } else { None };
+        let keys = self.foreign_keys.iter().flatten();
+        let links = keys.flat_map(|key| [(&key.child, &key.parent), (&key.parent, &key.child)]);
+        let linked =
+            links.filter(|it| written.as_ref() == Some(it.0)).find_map(|it| recopy.get(it.1));
+        let named = recopy.tables().find(|it| words.contains(&it.name.name));
+        let Some(known) = named.or(linked) else {
+            return Ok(false);
+        };
+        if recopy.is_after_snapshot(relayed) {
+            return Err(awaits_copy());
+        }
+        let Some(written) = written else {
+            return Err(Error::unsupported(
+                "a statement event on several tables while one of them is copied again; set \
+                 binlog_format=ROW on the source",
+            ));
+        };
+        self.facts.check_confined(query, Some(&written))?;
+        let mut recopy = recopy.clone();
+        recopy.add_beside(&written, &known.name);
+        self.set_recopy(recopy).await.map(|()| true)
     }
 
     /// Returns where the batch ends if a transaction after the position `stored` has failed.
@@ -545,46 +559,25 @@ impl<'a> Applier<'a> {
                 }
                 Action::Prepare(id, events) => Keeper::begin(txn, id).await?.add(events)?,
                 Action::Forget(id) => *is_overtaken = xa::forget(txn, id).await?,
+                Action::Defer(events) => self.recopy.defer(txn, events)?,
             }
         }
         Ok(())
     }
 
-    /// Runs as much of a definition as concerns this cluster.
-    async fn run_definition(&mut self, query: Query, claim: Claim) -> Result<()> {
-        let (subject, filter) = (Subject::of(&query), self.config.filter());
-        let Some(query) = filter.narrow(query, &subject, &self.facts)? else { return Ok(()) };
-        if let Subject::Program(program) = &subject {
-            self.facts.check_program(program)?;
-        }
-        self.facts.check_case(&query, &subject)?;
-        missing::follow(&self.replica.db, &query, &subject).await?;
-        self.session.define(&query, claim).await?;
-        self.verifier.note(&subject);
-        Ok(())
-    }
-
-    async fn define(&mut self, query: Query, claim: Claim) -> Result<Applied> {
-        let after = self.claim_definition(query, claim).await?;
-        self.session.check_filter(self.config.filter()).await.map(|()| after)
-    }
-
-    async fn claim_definition(&mut self, query: Query, claim: Claim) -> Result<Applied> {
-        let result = self.run_definition(query, claim.clone()).await;
-        let txn = self.begin();
-        let stored = Applied::lock(&txn).await?;
-        let next = match &result {
-            // The statement had no effect, and so no transaction.
-            Ok(()) if stored == claim.before => &claim.after,
-            // An index build has claimed the statement and then failed.
-            Err(error) if stored == claim.after && is_build_failure(error) => &claim.before,
-            Err(_) if stored == claim.before => return result.map(|()| stored),
-            // This statement has moved the position, or another applier has.
-            _ => return Ok(stored.within(self.config)),
-        };
-        next.write(&txn)?;
-        txn.commit().await.map_err(store_error)?;
-        result.map(|()| claim.after)
+    async fn define(
+        &mut self,
+        (relayed, query): (&Relayed, Query),
+        subject: &Subject,
+        claim: Claim,
+    ) -> Result<Applied> {
+        let Applier { replica, config, facts, recopy, session, .. } = self;
+        let session = &mut **session;
+        let change = SchemaChange { replica, config, facts, recopy, session, relayed, claim };
+        let after = change.apply(query, subject).await?;
+        self.verifier.note(subject);
+        self.foreign_keys = None;
+        check_filter(&mut *self.session, self.config.filter()).await.map(|()| after)
     }
 
     fn begin(&self) -> Transaction {
@@ -618,11 +611,6 @@ fn writes_unchecked_children(action: &Action<Changes>) -> bool {
         Action::Statement(statement) => !statement.query.foreign_key_checks,
         _ => false,
     }
-}
-
-/// A duplicate in a unique index, or a KILL.
-fn is_build_failure(error: &Error) -> bool {
-    matches!(error.code, 1062 | 1317)
 }
 
 /// The events to apply: none if the transaction has been applied before or is to be skipped.
@@ -672,6 +660,10 @@ fn postpone<T>(result: Result<T>, relayed: &Relayed, is_first: bool) -> Result<O
         Err(error) if is_first || is_transient(&error) => Err(explain(relayed, error)),
         result => Ok(result.ok()),
     }
+}
+
+fn awaits_copy() -> Error {
+    Error::new(AWAITS_COPY, "the transaction waits for the end of a copy")
 }
 
 fn within(TableName { database, name }: &TableName, error: Error) -> Error {

@@ -238,8 +238,10 @@ impl Assembler {
             (event::XID, _) | (_, Some(b"COMMIT")) => (false, true),
             (event::XA_PREPARE, _) | (_, Some(b"ROLLBACK")) => (true, true),
             (_, Some(text)) if xa::outcome(text).is_some() => (true, true),
-            // MariaDB may give a definition the seeds of an earlier statement's RAND().
-            (event::RAND, _) if !open.has_begun => (false, false),
+            // A definition that uses these values has its table copied, and others do not need them.
+            (event::RAND | event::INTVAR | event::USER_VARIABLE, _) if !open.has_begun => {
+                (false, false)
+            }
             (_, Some(text)) => (true, !open.has_begun && !text.starts_with(b"XA START")),
             _ => (true, false),
         };

@@ -1,6 +1,7 @@
 //! What the statements of replication do. They work on any node.
 
 use super::missing::{self, MissingProgram};
+use super::recopy::PendingCopy;
 use super::state::{self, Applied, BUCKET, CONFIG, Config, RECEIVED, Received};
 use super::{Coordinates, Failure, Replica, Role, Source, database_error, progress, relay, stale};
 use crate::{GtidSet, Identity, Uuid};
@@ -38,7 +39,7 @@ pub struct Status {
     pub applied: Coordinates,
     /// Whether all of it has.
     pub is_drained: bool,
-    /// The age of the oldest transaction in the relay log.
+    /// The age of the oldest transaction in the relay log, or of the oldest pending copy.
     pub lag_seconds: u64,
     /// `sql_replica_skip_counter`.
     pub skip: u64,
@@ -46,6 +47,8 @@ pub struct Status {
     pub is_importing: bool,
     /// The programs that could not be created. An administrator may have created some since.
     pub missing_programs: Vec<MissingProgram>,
+    /// The tables that are behind the position, until they have been copied again.
+    pub copying: Vec<PendingCopy>,
 }
 
 impl Roles {
@@ -67,6 +70,8 @@ impl Replica {
         let received = received.filter(|received| received.epoch == config.epoch);
         let is_drained = received.as_ref().is_none_or(|it| it.next_segment <= applied.segment);
         let oldest = relay::time_of(&self.db, config.epoch, applied.segment).await?;
+        let copying = Vec::from_iter(self.recopy().await?.tables().cloned());
+        let oldest = copying.iter().map(|it| it.since_seconds).chain(oldest.map(u64::from)).min();
         let now = self.db.time().await.map_err(database_error)?.as_secs();
         let is_importing = progress::Import::read(&self.db).await?.is_some();
         let nothing = || Coordinates { gtids: GtidSet::default(), ..applied.coordinates.clone() };
@@ -81,10 +86,11 @@ impl Replica {
             received: received.map_or_else(nothing, |received| received.coordinates),
             applied: applied.coordinates,
             is_drained,
-            lag_seconds: oldest.map_or(0, |time| now.saturating_sub(time.into())),
+            lag_seconds: oldest.map_or(0, |time| now.saturating_sub(time)),
             skip: applied.skip,
             is_importing,
             missing_programs: missing::all(&self.db).await?,
+            copying,
         }))
     }
 
@@ -221,13 +227,17 @@ impl Replica {
     /// relay log, and stops the applier. Returns the state before that, with the last positions.
     pub async fn drain(&self) -> Result<Status> {
         self.end_import().await?;
+        self.check_not_copying().await?;
         self.mark_parting(true).await?;
         let before = self.status().await?.ok_or_else(no_source)?;
         self.stop(Roles { receiver: true, applier: false }).await?;
         self.start(Roles { receiver: false, applier: true }).await?;
         let Status { received, applied, .. } = loop {
             let status = self.status().await?.ok_or_else(no_source)?;
-            if status.is_drained {
+            if let Err(error) = self.check_not_copying().await {
+                // The copy needs the receiver.
+                return self.start(Roles::BOTH).await.and(Err(error));
+            } else if status.is_drained {
                 break status;
             } else if status.applier.run.is_none() {
                 let why = status.applier.fault.map_or("it was stopped".into(), |it| it.message);

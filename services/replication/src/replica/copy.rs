@@ -86,6 +86,13 @@ pub trait Target: Send {
         view: &'a TableName,
         definition: &'a str,
     ) -> BoxFuture<'a, Result<super::ViewFindings>>;
+    /// Drops some tables and gives each key of `copies` to the table that is its value, all at once.
+    fn replace_tables<'a>(
+        &'a mut self,
+        dropped: &'a BTreeSet<TableName>,
+        copies: &'a BTreeMap<TableName, TableName>,
+    ) -> BoxFuture<'a, Result<()>>;
+
     /// Shows how far the work is.
     fn report(&self, progress: String);
 }
@@ -166,8 +173,8 @@ impl<'a> Copier<'a> {
             } else if table.object.has_snapshots {
                 self.connection.query("UNLOCK TABLES").await?;
             }
-            let count =
-                self.copy_rows(table, target).await.map_err(|it| within(&path(name), it))?;
+            let count = copy_rows(&mut self.connection, table, name, target).await;
+            let count = count.map_err(|it| within(&path(name), it))?;
             self.check_engine(table).await.map_err(|it| within(&path(name), it))?;
             let checked = renames.check((&self.source, &mut self.connection), name).await;
             if let Some(end) = checked.map_err(|it| within(&path(name), it))? {
@@ -405,41 +412,6 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    async fn copy_rows(&mut self, table: &Item, target: &mut dyn Target) -> Result<u64> {
-        // A stored generated column is copied too, since its values may depend on the time zones
-        // of the sessions that wrote them.
-        let stored = Vec::from_iter(table.columns.iter().filter(|column| !column.is_virtual));
-        let (name, names) = (&table.object.name, stored.iter().map(|it| quote(&it.name)));
-        let start =
-            format!("INSERT INTO {} ({}) VALUES ", path(name), Vec::from_iter(names).join(", "));
-        let forms = Vec::from_iter(stored.iter().map(|column| Form::of(column)));
-        let query = columns::select(&self.connection, name, stored.iter().copied());
-        let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
-        let mut truncations = 0;
-        target.report(format!("copying {}: 0 rows", path(name)));
-        self.connection.begin_query(&query).await?;
-        loop {
-            let row = self.connection.next_row().await?;
-            if let Some(row) = &row {
-                statement.extend(if statement.is_empty() { start.as_bytes() } else { b"," });
-                let known = parameters.len();
-                write_row(row, &forms, &mut statement, &mut parameters)?;
-                bytes += parameters[known..].iter().map(Value::size).sum::<usize>();
-                truncations += missing_labels(row, &forms);
-                count += 1;
-            }
-            let is_full = statement.len() + bytes >= STATEMENT_BYTES || truncations >= TRUNCATIONS;
-            if is_full || (row.is_none() && !statement.is_empty()) {
-                target.insert(name, &statement, &parameters, truncations).await?;
-                (statement, parameters, bytes, truncations) = (Vec::new(), Vec::new(), 0, 0);
-                target.report(format!("copying {}: {count} rows", path(name)));
-            }
-            if row.is_none() {
-                return Ok(count);
-            }
-        }
-    }
-
     /// Fails if a table that has just been read no longer has snapshots, so that its rows may be
     /// newer than the position.
     async fn check_engine(&mut self, table: &Item) -> Result<()> {
@@ -477,6 +449,47 @@ impl<'a> Copier<'a> {
         }
         copied.sort_by(|a, b| a.table.cmp(&b.table));
         self.replica.change_source(source, None, None).await.map(|()| copied)
+    }
+}
+
+/// Inserts the rows of a table of the source into the table `into`, and returns their number.
+pub(super) async fn copy_rows(
+    connection: &mut Connection,
+    table: &Item,
+    into: &TableName,
+    target: &mut dyn Target,
+) -> Result<u64> {
+    // A stored generated column is copied too, since its values may depend on the time zones
+    // of the sessions that wrote them.
+    let stored = Vec::from_iter(table.columns.iter().filter(|column| !column.is_virtual));
+    let (name, names) = (&table.object.name, stored.iter().map(|it| quote(&it.name)));
+    let start =
+        format!("INSERT INTO {} ({}) VALUES ", path(into), Vec::from_iter(names).join(", "));
+    let forms = Vec::from_iter(stored.iter().map(|column| Form::of(column)));
+    let query = columns::select(connection, name, stored.iter().copied());
+    let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
+    let mut truncations = 0;
+    target.report(format!("copying {}: 0 rows", path(name)));
+    connection.begin_query(&query).await?;
+    loop {
+        let row = connection.next_row().await?;
+        if let Some(row) = &row {
+            statement.extend(if statement.is_empty() { start.as_bytes() } else { b"," });
+            let known = parameters.len();
+            write_row(row, &forms, &mut statement, &mut parameters)?;
+            bytes += parameters[known..].iter().map(Value::size).sum::<usize>();
+            truncations += missing_labels(row, &forms);
+            count += 1;
+        }
+        let is_full = statement.len() + bytes >= STATEMENT_BYTES || truncations >= TRUNCATIONS;
+        if is_full || (row.is_none() && !statement.is_empty()) {
+            target.insert(into, &statement, &parameters, truncations).await?;
+            (statement, parameters, bytes, truncations) = (Vec::new(), Vec::new(), 0, 0);
+            target.report(format!("copying {}: {count} rows", path(name)));
+        }
+        if row.is_none() {
+            return Ok(count);
+        }
     }
 }
 

@@ -100,6 +100,33 @@ pub fn with_text_defaults(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     Ok(words.with(additions))
 }
 
+/// Puts each default that MariaDB shows as a call into parentheses.
+pub(super) fn with_call_defaults(shown: &[u8]) -> Result<Vec<u8>> {
+    let (words, mut additions) = (Words::new(shown, SqlMode::default())?, Vec::new());
+    for at in (0..words.places.len()).filter(|at| words.is(*at, "DEFAULT") && words.is(at + 2, "("))
+    {
+        let is_call = !["(", "current_timestamp", "nextval"].iter().any(|it| words.is(at + 1, it));
+        let end = (at + 3..words.places.len()).find(|it| words.depths[*it] == words.depths[at]);
+        if let Some(end) = end.filter(|_| is_call) {
+            additions.push((words.places[at + 1].start, "(".into()));
+            additions.push((words.places[end].end, ")".into()));
+        }
+    }
+    Ok(words.with(additions))
+}
+
+/// Gives the foreign keys in what SHOW CREATE TABLE has printed these parents, in order.
+pub(super) fn with_parents(shown: &[u8], parents: impl Iterator<Item = String>) -> Result<Vec<u8>> {
+    let (words, mut text, mut copied) = (Words::new(shown, SqlMode::default())?, Vec::new(), 0);
+    let keys = (0..words.places.len()).filter(|at| words.is(*at, "REFERENCES"));
+    for (at, parent) in keys.zip(parents) {
+        let last = if words.is(at + 2, ".") { at + 3 } else { at + 1 };
+        text.extend([&shown[copied..words.places[at + 1].start], parent.as_bytes()].concat());
+        copied = words.places[last].end;
+    }
+    Ok([&text, &shown[copied..]].concat())
+}
+
 impl<'a> Words<'a> {
     fn new(text: &'a [u8], mode: SqlMode) -> Result<Words<'a>> {
         let (places, mut open) = (Vec::from_iter(tokenize(text, mode)?.iter().map(byte_range)), 0);

@@ -4,7 +4,6 @@
 //! So it only starts probes, which are new connections. Any answer of the source, also a refused
 //! login, means that it is alive.
 
-use super::control::no_source;
 use super::state::Config;
 use super::{Exclusion, OpenSession, Replica, fence, is_transient, login};
 use sql_types::Result;
@@ -24,10 +23,7 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
         let earlier = std::mem::replace(&mut packets, replica.packets.load(Ordering::Relaxed));
         if !config.is_promoting {
             let probed_at = db.now();
-            if packets != earlier
-                || !is_watched(&config)
-                || answers(replica, &config, PROBE_TIMEOUT).await
-            {
+            if packets != earlier || !is_watched(&config) || answers(replica, &config).await {
                 failing_since = None;
                 continue;
             }
@@ -47,34 +43,6 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     }
 }
 
-impl Replica {
-    /// Waits until the source answers, for an applier that must ask it something.
-    pub async fn await_source(&self) -> Result<()> {
-        let config = self.config().await?.ok_or_else(no_source)?;
-        let mut has_warned = false;
-        while !answers(self, &config, login::TIMEOUT).await {
-            if !std::mem::replace(&mut has_warned, true) {
-                tracing::warn!("the SQL replica waits for its source to confirm computed values");
-            }
-            self.db.sleep(PAUSE).await;
-        }
-        Ok(())
-    }
-
-    /// Returns when a promotion has begun and the source does not answer.
-    pub async fn source_is_given_up(&self) {
-        loop {
-            self.db.sleep(PAUSE).await;
-            if let Ok(Some(config)) = self.config().await
-                && config.is_parting
-                && !answers(self, &config, PROBE_TIMEOUT).await
-            {
-                return;
-            }
-        }
-    }
-}
-
 /// A source that has never answered is more likely misspelled than dead. An import that
 /// runs the replica has only a part of the tables.
 fn is_watched(config: &Config) -> bool {
@@ -85,8 +53,8 @@ fn is_watched(config: &Config) -> bool {
         && config.import_filter.is_none()
 }
 
-async fn answers(replica: &Replica, config: &Config, timeout: Duration) -> bool {
-    match replica.db.within(timeout, login::connect(&config.source, 0)).await {
+async fn answers(replica: &Replica, config: &Config) -> bool {
+    match replica.db.within(PROBE_TIMEOUT, login::connect(&config.source, 0)).await {
         Some(Ok(connection)) => {
             connection.quit().await;
             true

@@ -38,6 +38,22 @@ impl Hold {
         connection: &mut Connection,
         must_lock: bool,
     ) -> Result<(Hold, Mark)> {
+        loop {
+            let (hold, mark) = Hold::at_position(replica, connection, must_lock).await?;
+            if !replica.is_copying().await? {
+                return Ok((hold, mark));
+            }
+            // The copy needs a later position.
+            hold.release(replica).await?;
+            connection.query("UNLOCK TABLES").await?;
+        }
+    }
+
+    async fn at_position(
+        replica: &Replica,
+        connection: &mut Connection,
+        must_lock: bool,
+    ) -> Result<(Hold, Mark)> {
         catch_up(replica, &Mark::read(connection).await?, None).await?;
         let mut attempt = 1;
         let (hold, mark) = loop {
@@ -101,13 +117,17 @@ impl Hold {
     }
 }
 
-/// Waits until the replica has reached a mark, as long as it makes progress.
+/// Waits until the replica has reached a mark, as long as it makes progress. Without a hold, it
+/// also waits for the tables that are being copied again.
 pub async fn catch_up(replica: &Replica, mark: &Mark, hold: Option<&Hold>) -> Result<()> {
     // A source that has followed this cluster has its GTIDs, which are never applied here.
     let mut mark = mark.clone();
     mark.gtids.remove_server(Identity::load(&replica.store).await?.uuid);
     let (mut last, mut moved_at) = (None, replica.db.now());
-    while !replica.reach(&mark, POLL).await? {
+    while !match hold {
+        Some(_) => replica.reach_position(&mark, POLL).await?,
+        None => replica.reach(&mark, POLL).await?,
+    } {
         let status = replica.status().await?.ok_or_else(no_source)?;
         if let Some(role) =
             [status.applier, status.receiver].into_iter().find(|it| it.run.is_none())
@@ -119,7 +139,9 @@ pub async fn catch_up(replica: &Replica, mark: &Mark, hold: Option<&Hold>) -> Re
                 ),
                 None => Error::new(1317, "The replica has been stopped"),
             });
-        } else if last.replace(status.applied.clone()) != Some(status.applied) {
+        } else if last.replace(status.applied.clone()) != Some(status.applied)
+            || !status.copying.is_empty()
+        {
             moved_at = replica.db.now();
         } else if replica.db.now() > moved_at + TIMEOUT {
             return Err(Error::new(

@@ -1,6 +1,6 @@
-//! The source's stored programs that could not be created here.
+//! The source's stored programs, views and indexes that could not be created here.
 //!
-//! The rows that they change are replicated, so the replica goes on without them, and its status
+//! The rows that programs change are replicated, so the replica goes on without them, and its status
 //! names them. A note is written or removed before the applier's position passes its statement.
 
 use super::state::{self, BUCKET};
@@ -59,6 +59,18 @@ impl Replica {
 /// The program that a statement defines, changes or drops.
 pub fn program_name(query: &Query) -> Option<TableName> {
     if let Subject::Program(program) = Subject::of(query) { Some(program.name) } else { None }
+}
+
+/// Says that the replica goes on without a view of the source.
+pub fn warn_of_view(view: &TableName, error: &Error) {
+    let view = format!("{}.{}", view.database, view.name);
+    tracing::warn!(view, %error, "the SQL replica goes on without a view of its source");
+}
+
+/// Says that the replica goes on without an index of the source.
+pub fn warn_of_index(table: &TableName, error: &Error) {
+    let table = format!("{}.{}", table.database, table.name);
+    tracing::warn!(table, %error, "the SQL replica goes on without an index of its source");
 }
 
 pub async fn all(db: &Database) -> Result<Vec<MissingProgram>> {

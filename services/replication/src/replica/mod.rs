@@ -33,6 +33,9 @@
 //! | `pieces`, `stream` | storing and reading a large transaction a part at a time |
 //! | `replay` | a saved binlog as a relay log |
 //! | `applier`, `actions` | from the relay log to tables |
+//! | `session` | what the applier needs of the SQL engine |
+//! | `schema_change` | runs a schema change, or has its tables copied again |
+//! | `recopy`, `recopier` | the tables that are copied again, and the task that copies them |
 //! | `subject` | what a statement of the source is about |
 //! | `verifier` | compares a table's definition with the source's before it gets rows |
 //! | `xa` | keeps prepared XA transactions until they end |
@@ -83,9 +86,13 @@ mod probe;
 mod programs;
 mod progress;
 mod receiver;
+mod recopier;
+mod recopy;
 mod relay;
 mod renames;
 pub mod replay;
+mod schema_change;
+mod session;
 mod snapshot;
 mod stale;
 mod state;
@@ -101,7 +108,6 @@ mod verifier;
 mod xa;
 mod zone;
 
-pub use applier::{Changes, Claim, Session};
 pub use compare::{Comparison, ViewFindings};
 pub use control::{Roles, Status};
 pub use copy::{Copied, Copier, RowVisitor, Target};
@@ -110,12 +116,14 @@ pub use exclusion::Exclusion;
 pub use fence::{FormerSource, FormerState};
 pub use filter::Filter;
 pub use meanings::is_compared;
-pub use missing::{MissingProgram, program_name};
+pub use missing::{MissingProgram, program_name, warn_of_index};
 pub use obstacles::Obstacle;
 pub use parting::Farewell;
 pub use password::SECRETS;
 pub use probe::Probe;
 pub use programs::Aspects;
+pub use recopy::{PendingCopy, warn_of_virtual_column};
+pub use session::{Changes, Claim, ForeignKey, Session};
 pub use state::{BUCKET, Coordinates, Fault, Role, Source};
 pub use triggers::{Trigger, Triggers};
 pub use upstream::{Answer, Mark, Upstream};
@@ -144,6 +152,10 @@ pub struct Replica {
     packets: AtomicU64,
     /// Wakes the applier.
     received: Notify,
+    /// Wakes the copier of single tables.
+    copy_is_needed: Notify,
+    /// The snapshot of the last copy that the applier has had to wait for.
+    awaited_snapshot: AtomicU64,
     /// The program and the arguments that fence a former source, if there are any.
     fence_command: Vec<String>,
     /// Makes the requests that are charged for what is read from a source's binlog.
@@ -155,10 +167,21 @@ impl Replica {
     /// It sends no request until it is used.
     pub fn new(context: &kit::Context, store: Store, fence_command: Vec<String>) -> Arc<Replica> {
         let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
-        let (packets, received) = Default::default();
+        let (packets, received, copy_is_needed, awaited_snapshot) = Default::default();
         let client = context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into());
         let secrets = context.secrets();
-        Arc::new(Replica { store, db, duty, packets, received, fence_command, client, secrets })
+        Arc::new(Replica {
+            store,
+            db,
+            duty,
+            packets,
+            received,
+            copy_is_needed,
+            awaited_snapshot,
+            fence_command,
+            client,
+            secrets,
+        })
     }
 
     /// Lets this node look for a source that a restore may have brought.

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const DAY_SECONDS: f64 = 86_400.0;
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', \
     'gtid_mode', 'binlog_expire_logs_seconds', 'lower_case_table_names', \
-    'explicit_defaults_for_timestamp', 'system_time_zone')";
+    'system_time_zone')";
 
 /// A row of `CHECK REPLICATION SOURCE`.
 pub struct Obstacle {
@@ -93,7 +93,6 @@ impl Copier<'_> {
         if connection.is_mariadb() {
             let effect = "MariaDB is not known to follow this cluster, so the way back is a dump";
             report.add("WAY BACK", "MariaDB", effect);
-            report.add_virtual_dates(&plan);
         } else if value("gtid_mode") != "ON" {
             let effect = "the source can follow this cluster only with gtid_mode=ON, so there is \
                           no way back until you turn that on";
@@ -170,24 +169,6 @@ impl Report {
                      on {call}"
                 );
                 self.add("WAY BACK", &name, effect);
-            }
-        }
-    }
-
-    fn add_virtual_dates(&mut self, plan: &Plan) {
-        for item in plan.tables().filter(|it| it.columns.iter().any(|it| it.is_virtual)) {
-            if item
-                .columns
-                .iter()
-                .any(|it| it.ty.starts_with("date") || it.ty.starts_with("timestamp"))
-            {
-                let name = dotted(&item.object.name);
-                let effect = format!(
-                    "if a virtual column of {name} reads a zero or invalid date, it may show another \
-                     value here, and replication stops when such a date is written; make it a \
-                     stored column, or use NULL for such dates"
-                );
-                self.add("COLUMN", &name, effect);
             }
         }
     }
@@ -321,10 +302,6 @@ impl Report {
             let what =
                 format!("at statements in the system time zone {zone}, which is not known here");
             add("system_time_zone", &format!("{what}; set time_zone on the source"));
-        }
-        if value("explicit_defaults_for_timestamp") == "OFF" {
-            let what = "at new TIMESTAMP columns; turn explicit_defaults_for_timestamp on";
-            add("explicit_defaults_for_timestamp", what);
         }
         if !matches!(value("lower_case_table_names"), "0" | "") {
             let what =

@@ -51,12 +51,14 @@ impl Plan {
         }
         let (shown, mut items) = (definitions(connection, filter).await?, Vec::new());
         for (object, text) in &shown {
-            let (definition, columns, parents, problem) = Default::default();
-            let mut item = Item { object: object.clone(), definition, columns, parents, problem };
+            let mut item = Item::new(object.clone());
             let home = databases.iter().find(|(name, _)| *name == object.name.database);
             let text = home.map_or(Ok(()), |it| it.1.clone().map(drop)).and(text.clone());
-            let examined = async { item.examine(connection, target, text?).await }.await;
-            item.problem = answered(examined)?.err().map(|error| error.message);
+            let examined = async {
+                item.read(connection, text?).await?;
+                item.inspect(connection, target)
+            };
+            item.problem = answered(examined.await)?.err().map(|error| error.message);
             items.push(item);
         }
         let programs = programs::list(connection, filter).await?.into_iter().map(|program| {
@@ -138,12 +140,13 @@ impl Plan {
 }
 
 impl Item {
-    async fn examine(
-        &mut self,
-        connection: &mut Connection,
-        target: &mut dyn Target,
-        mut text: String,
-    ) -> Result<()> {
+    pub fn new(object: Object) -> Item {
+        let (definition, columns, parents, problem) = Default::default();
+        Item { object, definition, columns, parents, problem }
+    }
+
+    /// Completes what SHOW CREATE has answered, and takes it as the definition.
+    pub async fn read(&mut self, connection: &mut Connection, mut text: String) -> Result<()> {
         let name = &self.object.name;
         if !self.object.is_view {
             self.columns = columns::list(connection, name).await?;
@@ -168,7 +171,13 @@ impl Item {
             }
         }
         self.definition =
-            if self.object.is_view { text.clone().into() } else { spell_out(connection, &text)? };
+            if self.object.is_view { text.into() } else { spell_out(connection, &text)? };
+        Ok(())
+    }
+
+    /// Fails if the definition cannot exist here, and finds its parents.
+    pub fn inspect(&mut self, connection: &Connection, target: &mut dyn Target) -> Result<()> {
+        let (name, text) = (&self.object.name, String::from_utf8_lossy(&self.definition));
         self.parents = target.inspect(&name.database, &self.definition).map_err(|error| {
             let feature = features::missing(name, &text, &self.columns);
             feature.filter(|_| connection.is_mariadb()).map_or(error, |it| Error::new(1235, it))
@@ -239,7 +248,7 @@ pub fn spell_out(connection: &Connection, definition: &str) -> Result<Vec<u8>> {
     let definition = features::without_aria_options(definition);
     let text = dialect::with_collations(definition.as_bytes(), SqlMode::default(), default.id())?;
     if connection.is_mariadb() {
-        dialect::with_text_defaults(&text, SqlMode::default())
+        dialect::with_text_defaults(&dialect::with_call_defaults(&text)?, SqlMode::default())
     } else {
         Ok(text)
     }

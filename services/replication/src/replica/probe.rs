@@ -5,10 +5,9 @@
 use super::Replica;
 use super::connection::{Connection, Flavor};
 use super::control::no_source;
-use super::inventory::{self, quote};
-use bytes::Bytes;
-use sql_query::schema::{Column, TableName};
-use sql_types::{Kind, Result};
+use super::inventory;
+use sql_query::schema::TableName;
+use sql_types::Result;
 
 /// A connection to the source, for one table. It reads times in UTC.
 pub struct Probe {
@@ -43,31 +42,7 @@ impl Probe {
         found.map(|rows| !rows.is_empty())
     }
 
-    /// Whether a condition holds that reads no table.
-    pub async fn holds(mut self, condition: &str) -> Result<bool> {
-        let found = self.connection.query(&format!("SELECT 1 FROM DUAL WHERE {condition}")).await;
-        self.quit().await;
-        found.map(|rows| !rows.is_empty())
-    }
-
-    /// Asks for some columns of all rows.
-    pub async fn begin_rows(&mut self, columns: &[&Column]) -> Result<()> {
-        // A FLOAT is shown with six digits, which is not all that it has.
-        let item = |column: &&Column| match column.ty.kind {
-            Kind::Float => format!("CAST({} AS DOUBLE)", quote(&column.name)),
-            _ => quote(&column.name),
-        };
-        let items = Vec::from_iter(columns.iter().map(item)).join(", ");
-        self.connection.begin_query(&format!("SELECT {items} FROM {}", self.path)).await.map(drop)
-    }
-
-    /// The next of those rows, as the text protocol has it.
-    pub async fn next_row(&mut self) -> Result<Option<Vec<Option<Bytes>>>> {
-        self.connection.next_row().await
-    }
-
-    /// Closes the connection.
-    pub async fn quit(self) {
+    async fn quit(self) {
         self.connection.quit().await;
     }
 }

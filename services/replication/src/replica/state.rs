@@ -27,6 +27,7 @@ pub const BUCKET: Bucket = Bucket::system("_sql_replica");
 pub const CONFIG: &str = "config";
 pub const RECEIVED: &str = "received";
 const APPLIED: Bytes = Bytes::from_static(b"r/applied");
+pub const RECOPY: Bytes = Bytes::from_static(b"r/recopy");
 
 /// The options of `CHANGE REPLICATION SOURCE TO`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -228,7 +229,7 @@ impl Applied {
     /// Reads it under a lock. That lock keeps appliers apart, whatever the election says.
     pub async fn lock(txn: &Transaction) -> Result<Applied> {
         let wait = Wait::For(Duration::from_secs(3600));
-        txn.lock(&[APPLIED], Mode::Exclusive, wait).await.map_err(store_error)?;
+        txn.lock(&[APPLIED, RECOPY], Mode::Exclusive, wait).await.map_err(store_error)?;
         Applied::read(txn, View::Newest).await
     }
 

@@ -110,6 +110,14 @@ pub fn names(query: &Query) -> Vec<String> {
     Words::of(query).all.iter().map(|word| unquote(word)).collect()
 }
 
+/// The tables of an OPTIMIZE TABLE.
+pub fn optimized_tables(query: &Query) -> Vec<TableName> {
+    let words = Words::of(query);
+    let first = words.find(0, "TABLE").or(words.find(0, "TABLES"));
+    let first = first.filter(|_| words.is(0, "OPTIMIZE"));
+    first.and_then(|at| words.list(at + 1, &[","])).unwrap_or_default()
+}
+
 impl Words<'_> {
     fn of(query: &Query) -> Words<'_> {
         let charset = Collation::from_id(query.client_collation).map(Collation::charset);

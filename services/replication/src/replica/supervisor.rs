@@ -1,12 +1,13 @@
-//! Runs the receiver and the applier on one elected node, for as long as they are started.
+//! Runs the receiver and the applier on one elected node, for as long as they are started. The
+//! copier of single tables runs whenever the applier does.
 //!
 //! Both roles check their positions as they write, so a second instance of either can do no harm to
 //! the data. But it meets errors that the first has caused, and so it must not report any.
 
 use super::applier::Applier;
 use super::state::{BUCKET, CONFIG, Config, Fault};
-use super::{OpenSession, Replica, failover, fence, is_transient, receiver};
-use futures_util::future::{join5, select};
+use super::{OpenSession, Replica, failover, fence, is_transient, receiver, recopier};
+use futures_util::future::{join, join5, select};
 use kit::metrics::Gauge;
 use sql_types::Error;
 use std::pin::pin;
@@ -32,6 +33,7 @@ pub struct Supervisor {
 enum Kind {
     Receiver,
     Applier,
+    Copier,
 }
 
 impl Supervisor {
@@ -56,7 +58,7 @@ impl Supervisor {
             let fence = fence::watch(&self.replica, &self.open_session, &self.former);
             join5(
                 self.keep(Kind::Receiver),
-                self.keep(Kind::Applier),
+                join(self.keep(Kind::Applier), self.keep(Kind::Copier)),
                 self.measure(),
                 watch,
                 fence,
@@ -100,6 +102,7 @@ impl Supervisor {
                     Ok(session) => Applier::new(replica, config, session).run().await,
                     Err(error) => Err(error),
                 },
+                Kind::Copier => recopier::run(replica, config, &self.open_session).await,
             };
             let Err(error) = result else { return };
             if !replica.duty.is_certain() {
@@ -112,13 +115,16 @@ impl Supervisor {
                 }
                 Kind::Receiver => receiver::FATAL.contains(&error.code),
                 Kind::Applier => !is_transient(&error),
+                Kind::Copier => !recopier::may_retry(&error),
             };
             // These two mean that the role was stopped or replaced, or that it met a lock.
             if !matches!(error.code, 1205 | 1213) && (stops || kind == Kind::Receiver) {
                 self.record(kind, config, &error, stops).await;
+            } else if kind == Kind::Copier && !is_transient(&error) {
+                tracing::warn!("the SQL replica will try again: {}", error.message);
             }
             let longest =
-                if kind == Kind::Receiver { config.source.connect_retry_seconds } else { 1 };
+                if kind == Kind::Applier { 1 } else { config.source.connect_retry_seconds };
             pause = if db.now() - began > 4 * POLL + pause { POLL } else { pause * 2 };
             pause = pause.min(Duration::from_secs(longest.max(1)));
             db.sleep(pause).await;

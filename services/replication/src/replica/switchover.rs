@@ -30,6 +30,7 @@ impl Copier<'_> {
             ));
         }
         // These show before the long comparison.
+        self.replica.check_not_copying().await?;
         self.check_source().await?;
         self.unfinished_transaction().await?;
         let generation = target.catalog_generation().await?;

@@ -132,9 +132,24 @@ impl Mark {
 }
 
 impl Replica {
-    /// Waits until everything before a mark has been applied. Returns false if `timeout` passes
+    /// Waits until all tables have everything before a mark. Returns false if `timeout` passes
     /// first, or if the source has been forgotten before that.
     pub async fn reach(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
+        let deadline = self.db.now() + timeout;
+        if !self.reach_position(mark, timeout).await? {
+            return Ok(false);
+        }
+        while self.is_copying().await? {
+            if self.db.now() >= deadline {
+                return Ok(false);
+            }
+            self.db.sleep(POLL_MAX).await;
+        }
+        Ok(true)
+    }
+
+    /// The same without the tables that are being copied again.
+    pub(super) async fn reach_position(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
         let began = self.db.now();
         loop {
             let Some(config) = self.config().await? else {

@@ -12,7 +12,7 @@ use super::{Mark, Replica, columns, inventory, login};
 use crate::binlog::metadata::Mismatches;
 use sql_query::schema::{Table, TableName};
 use sql_types::{Error, Result};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +38,12 @@ enum State {
 }
 
 impl Verifier {
+    /// One that takes these tables for the source's.
+    pub fn trusting(tables: &BTreeSet<TableName>) -> Verifier {
+        let tables = tables.iter().map(|name| (name.clone(), State::Replicated)).collect();
+        Verifier { tables, unreachable_at: None }
+    }
+
     /// How a table differs from the source's, as far as is known. `at` is the transaction that
     /// changes it, with the number of its segment.
     pub async fn mismatches(
@@ -110,8 +116,9 @@ impl Verifier {
                 return Ok(None);
             }
         };
+        let start = ((&*at.0.file, at.0.offset), at.1);
         if let Some(mark) = mark
-            && may_change_before(replica, &table.name, at, &mark).await?
+            && has_definition(replica, start, &mark, |it| it.concerns(&table.name)).await?
         {
             self.tables.insert(table.name.clone(), State::Unknown);
             return Ok(None);
@@ -140,28 +147,30 @@ async fn ask(replica: &Replica, table: &Table) -> Result<(Mismatches, Option<Mar
     answer
 }
 
-/// Whether a statement between a transaction and a mark may change a table's definition.
-async fn may_change_before(
+/// Whether the relay log may have such a definition between a position and a mark. It looks at the
+/// segments from this one on that the applier has not finished.
+pub async fn has_definition(
     replica: &Replica,
-    table: &TableName,
-    (current, mut segment): (&Relayed, u64),
+    ((file, offset), mut segment): ((&str, u64), u64),
     mark: &Mark,
+    is_such: impl Fn(&Subject) -> bool,
 ) -> Result<bool> {
-    let is_later =
-        |it: &&Relayed| place(&it.file, it.offset) > place(&current.file, current.offset);
+    let is_later = |it: &&Relayed| place(&it.file, it.offset) > place(file, offset);
     loop {
         let config = replica.config().await?.ok_or_else(no_source)?;
+        segment = segment.max(replica.applied().await?.within(&config).segment);
         let received: Option<Received> = state::read(&replica.db, RECEIVED).await?;
         let segments = relay::read(&replica.db, config.epoch, segment, SEGMENTS_AT_ONCE).await?;
         let subjects = segments.iter().flatten().filter(is_later).map(Subject::of_definition);
-        if subjects.flatten().any(|subject| subject.concerns(table)) {
+        if subjects.flatten().any(|subject| is_such(&subject)) {
             return Ok(true);
         }
         segment += segments.len() as u64;
-        if !segments.is_empty() {
-            continue;
-        } else if received.is_some_and(|it| mark.is_reached(&it.coordinates)) {
+        if received.is_some_and(|it| it.next_segment <= segment && mark.is_reached(&it.coordinates))
+        {
             return Ok(false);
+        } else if !segments.is_empty() {
+            continue;
         } else if config.receiver.run.is_none() {
             return Ok(true);
         }

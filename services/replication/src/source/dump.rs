@@ -224,10 +224,11 @@ impl Dump {
         Ok(())
     }
 
-    /// Whether the client has a transaction under the GTIDs of its origin.
+    /// Whether the client has a transaction under the GTIDs of its origin, or is that origin.
     fn is_known(&self, origin: Origin) -> Result<bool> {
         let Some((known, (uuid, first, last))) = self.known.as_ref().zip(origin.gtids) else {
-            return Ok(false);
+            let is_origin = origin.server_id != 0 && origin.server_id == self.client_id;
+            return Ok(self.known.is_some() && is_origin);
         };
         match known.count(uuid, first, last) {
             0 => Ok(false),

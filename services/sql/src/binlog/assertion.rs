@@ -48,9 +48,6 @@ pub fn record_cascade(
     let has_moved = key_positions(table).into_iter().any(is_changed);
     let analysis = generated::analysis(session, table)?;
     for (column, inputs) in analysis.affected_by(|at| has_moved || is_changed(at)) {
-        if session.replication.copies_rows && inputs.iter().any(|at| is_changed(*at)) {
-            session.replication.cascaded.insert((table.id, column), Arc::clone(table));
-        }
         if analysis.unlisted.contains(&column) {
             write(session, txn, table, after, &[column], inputs)?;
         }

@@ -252,23 +252,6 @@ pub async fn stale_value(
     }
 }
 
-/// Whether a value that is stale under a mode is right under the same mode in another time zone.
-pub fn is_of_other_zone(
-    session: &mut Session,
-    mode: SqlMode,
-    table: &Table,
-    row: &[Value],
-    at: usize,
-) -> Result<bool> {
-    let transaction = &session.store.begin(Isolation::ReadCommitted);
-    let found = find_settings(session, transaction, &Arc::new(table.clone()), row, &[at])?;
-    let Some((zone, _)) = found else { return Ok(false) };
-    let context = &mut session.new_context();
-    (context.zone, context.mode) = (TimeZone::parse(&zone)?, mode);
-    let writer = isolated_writer(session, table, context)?;
-    Ok(writer.first_stale(Environment { session, transaction, context }, row, &[at]).is_none())
-}
-
 /// The positions in `old` of the columns that [`stale_value`] looks at for a client's statement.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
     let divides = |it: &Column| it.generated.as_ref().is_some_and(|it| it.expression.contains('/'));

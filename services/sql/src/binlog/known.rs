@@ -146,11 +146,6 @@ pub fn is_date(text: &str) -> bool {
     text.len() >= 10 && begins(text, "0000-00-00 00:00:00.000000")
 }
 
-/// Whether a text is a time of day.
-pub fn is_time(text: &str) -> bool {
-    text.len() >= 5 && begins(text, "00:00:00.000000")
-}
-
 /// Whether a text is the beginning of a form, in which 0 stands for any digit.
 pub fn begins(text: &str, form: &str) -> bool {
     let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();

@@ -1,48 +1,17 @@
-//! Finds the virtual columns that another server may compute otherwise from a zero or invalid date.
+//! Finds the virtual columns that a MySQL replica may compute otherwise from a zero or invalid date.
 //!
 //! What such a column shows depends on its reader's mode, so a value that both servers give under
-//! one mode proves nothing. With MariaDB that holds for every function of dates, and with MySQL for
-//! the calls that are not [known](super::known).
+//! one mode proves nothing. That holds for the calls that are not [known](super::known).
 
 use super::doubts::binding_context;
 use super::generated::{self, DatesMet};
 use crate::schema::expression;
 use crate::session::Session;
-use sql_query::schema::{Column, Table};
+use sql_query::schema::Table;
 use sql_query::{BoundCall, expression_calls};
 use sql_store::Transaction;
-use sql_types::{Error, Result, Value};
+use sql_types::{Result, Value};
 use std::sync::Arc;
-
-/// Fails if an event of MariaDB gives such a date to a virtual column.
-pub fn check_mariadb_row(
-    session: &Session,
-    table: &Table,
-    before: Option<&[Value]>,
-    after: Option<&[Value]>,
-) -> Result<()> {
-    let Some(row) = after.filter(|_| session.replication.applies_mariadb) else { return Ok(()) };
-    let is_new =
-        |at: usize| row[at].is_irregular_date() && before.is_none_or(|it| it[at] != row[at]);
-    if !(0..row.len()).any(is_new) {
-        return Ok(());
-    }
-    table.columns.iter().try_for_each(|column| check_inputs(table, column, is_new))
-}
-
-/// Fails if a column is virtual, and the date at the position of one of its inputs is irregular.
-pub fn check_inputs(
-    table: &Table,
-    column: &Column,
-    is_irregular: impl Fn(usize) -> bool,
-) -> Result<()> {
-    let Some(sql) = expression::of_column(column).filter(|_| column.is_virtual()) else {
-        return Ok(());
-    };
-    let found =
-        expression::inputs_when_read(table, sql).find(|it| is_irregular(table.position(it.id)));
-    found.map_or(Ok(()), |_| Err(unreadable(column)))
-}
 
 /// Whether the column `at`, whose calls are not all known, is virtual and meets such a date in a row.
 /// `computed` is the definition by which the row's value is computed.
@@ -65,7 +34,7 @@ pub fn is_unverifiable(
     if irregular.is_empty() {
         match generated::dates_met(session, txn, computed, (row, &virtuals))? {
             DatesMet::Valid => return Ok(false),
-            DatesMet::Unreadable if !session.replication.applies_mariadb => {}
+            DatesMet::Unreadable => {}
             _ => return Ok(true),
         }
     }
@@ -101,13 +70,4 @@ fn keeps_zeros(calls: &[BoundCall]) -> bool {
             .arguments
             .iter()
             .all(|it| it.ty.has_date() || allows_constants && it.constant.is_some())
-}
-
-/// The error with which a replica stops at such a column.
-pub fn unreadable(column: &Column) -> Error {
-    Error::unsupported(format!(
-        "the virtual column {} over a zero or invalid date, which the source may compute \
-         otherwise; make it a stored column, or keep such dates out of its inputs and constants",
-        column.name
-    ))
 }

@@ -6,7 +6,7 @@
 use crate::session::{ReplicationVariables, Session};
 use crate::settings::BINLOG_RETENTION;
 use replication::GtidSet;
-use replication::replica::Replica;
+use replication::replica::{Replica, Status};
 use sql_query::store_error;
 use sql_store::Isolation;
 use sql_types::{Context, Error, Result, Value};
@@ -99,7 +99,8 @@ pub async fn wait_for(session: &Session, gtids: &Value, timeout: Option<Duration
         let executed =
             Replica::executed(&store.begin(Isolation::RepeatableRead), &identity).await?;
         let waited = store.database().now() - began;
-        if executed.gtids.includes(&wanted) {
+        let replica = &session.engine.replication.replica;
+        if executed.gtids.includes(&wanted) && !replica.is_copying().await? {
             return Ok(false);
         } else if timeout.is_some_and(|timeout| waited >= timeout) {
             return Ok(true);
@@ -122,11 +123,13 @@ pub async fn wait_for_position(
     session.process.set_state("Waiting for the replica SQL thread to advance position");
     loop {
         let status = replica.status().await?.filter(|it| it.applier.run.is_some());
-        let Some(applied) = status.map(|it| it.applied) else { return Ok(Value::Null) };
+        let Some(Status { applied, copying, .. }) = status else { return Ok(Value::Null) };
         let waited = database.now() - began;
         match file_parts(&applied.file) {
             Some((other, _)) if other != base => return Ok(Value::Null),
-            Some((_, reached)) if (reached, applied.offset) >= (number, offset) => {
+            Some((_, reached))
+                if (reached, applied.offset) >= (number, offset) && copying.is_empty() =>
+            {
                 return Ok(Value::Int(i64::from(has_waited)));
             }
             _ if timeout.is_some_and(|timeout| waited >= timeout) => return Ok(Value::Int(-1)),

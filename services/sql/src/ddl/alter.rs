@@ -224,7 +224,7 @@ async fn define(
         new.unlogged_defaults = defaults::added(&old.table, table);
         new.repeats_rows = !new.unlogged_defaults.is_empty()
             || numbering::may_differ(op, &old.table, table)
-            || !conversion::uncertain(&old.table, table, false).is_empty()
+            || conversion::is_uncertain(&old.table, table)
             || table.columns.iter().any(is_retyped)
             || (has_instants || may_lose_dates)
                 && instants::may_convert(&old.table, table, changes)
@@ -442,7 +442,7 @@ fn reads_old_rows(old: &Table, column: &Column) -> bool {
         && generated(before) == generated(column)
 }
 
-pub(super) fn holds_the_same(old: &Type, new: &Type) -> bool {
+pub fn holds_the_same(old: &Type, new: &Type) -> bool {
     let labels = |ty: &Type| ty.labels.as_deref().cloned().unwrap_or_default();
     (old.kind, old.unsigned, old.scale, old.collation, old.spatial)
         == (new.kind, new.unsigned, new.scale, new.collation, new.spatial)

@@ -5,90 +5,33 @@
 use super::alter::{has_rows, holds_the_same};
 use super::operation::Operation;
 use crate::schema::expression::inputs;
-use crate::text::quote_name;
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
 
-/// The columns of `old` that the other server may convert to other values than this one does, each
-/// with a condition that holds for the rows in question.
-pub fn uncertain<'a>(old: &'a Table, new: &Table, is_mariadb: bool) -> Vec<(&'a Column, String)> {
-    let condition = |column: &'a Column| {
-        let (from, to) = (&column.ty, &new.columns.iter().find(|it| it.id == column.id)?.ty);
-        let (name, has_labels) =
-            (quote_name(&column.name), matches!(to.kind, Kind::Enum | Kind::Set));
-        let is_number = from.is_numeric() || from.kind == Kind::Year;
-        let is_plain = from.is_string() && !matches!(from.kind, Kind::Enum | Kind::Set);
-        let is_no_integer = format!("CONVERT({name} USING latin1) NOT REGEXP '^ *[-+]?[0-9]+ *$'");
-        let condition = match to.kind {
-            Kind::Time if is_plain => format!("CONVERT({name} USING latin1) REGEXP '[A-Za-z]'"),
-            Kind::Float | Kind::Double if from.kind == to.kind && to.scale < FLOATING => {
-                return is_rounded(&name, from, to).map(|condition| (column, condition));
-            }
-            // A code that gbk leaves unassigned becomes `?` in MySQL, and a private character here.
-            _ if is_gbk(from) && to.is_text() && !is_gbk(to) => {
-                format!("LOCATE(x'F4', CAST(CONVERT({name} USING utf8mb4) AS BINARY)) > 0")
-            }
-            // MySQL cuts such a text in the middle of a character.
-            _ if from.is_text()
+/// Whether a MySQL replica may convert the values of a column to others than this server does.
+pub fn is_uncertain(old: &Table, new: &Table) -> bool {
+    let differs = |from: &Type, to: &Type| match to.kind {
+        Kind::Time => from.is_string() && !matches!(from.kind, Kind::Enum | Kind::Set),
+        // MySQL keeps the values, unless something else in the statement makes it copy the table.
+        Kind::Float | Kind::Double if from.kind == to.kind && to.scale < FLOATING => {
+            (from.length, from.scale) != (to.length, to.scale)
+        }
+        // A code that gbk leaves unassigned becomes `?` in MySQL, and a private character here.
+        _ if is_gbk(from) && to.is_text() && !is_gbk(to) => true,
+        // MySQL may keep the spaces with which it has padded the text.
+        Kind::Char => from.kind == Kind::Char && from.is_text() && !to.is_text(),
+        // MySQL cuts such a text in the middle of a character.
+        _ => {
+            from.is_text()
                 && from.is_blob()
                 && to.is_blob()
                 && to.collation.charset().max_bytes() > 1
-                && to.max_bytes() < from.max_bytes() =>
-            {
-                let next = to.max_bytes() + 1;
-                format!("ASCII(SUBSTRING(CAST({name} AS BINARY), {next})) BETWEEN 128 AND 191")
-            }
-            // MySQL may keep the spaces with which it has padded the text.
-            Kind::Char
-                if from.kind == Kind::Char && from.is_text() && !to.is_text() && !is_mariadb =>
-            {
-                format!("LENGTH({name}) < {}", to.length)
-            }
-            _ if !is_mariadb => return None,
-            // MariaDB converts the text of such a value, which does not show an empty member.
-            Kind::Set if from.kind == Kind::Set && from.collation != to.collation => {
-                let empty = from.labels().iter().position(String::is_empty)?;
-                format!("CAST({name} AS UNSIGNED) >> {empty} & 1")
-            }
-            // What `utf8` and a time as a date mean depends on `old_mode`, which no event has.
-            _ if from.collation.charset() == Charset::Utf8mb4
-                && !has_labels
-                && to.collation.charset() == Charset::Utf8mb3 =>
-            {
-                format!("HEX({name}) <> HEX(CONVERT({name} USING utf8mb3))")
-            }
-            _ if from.kind == Kind::Time && to.has_date() => format!("{name} IS NOT NULL"),
-            _ if from.is_string() && !from.is_text() && to.is_text() => {
-                let text = format!("CONVERT({name} USING {})", to.collation.charset().name());
-                format!("NOT ({name} <=> CAST({text} AS BINARY))")
-            }
-            kind if kind == from.kind => return None,
-            _ if has_labels && (from.is_temporal() || is_number) => format!("{name} IS NOT NULL"),
-            // MariaDB writes these without an exponent, however long they get.
-            _ if from.is_real() && to.is_string() => {
-                format!("CONCAT({name}) LIKE '%e%' AND ABS({name}) BETWEEN 1e-16 AND 1e16")
-            }
-            Kind::Set if is_plain => format!("NOT ({is_no_integer})"),
-            Kind::Year if from.is_temporal() => format!("{name} IS NOT NULL"),
-            Kind::Bit if is_plain && from.is_text() => is_no_integer,
-            Kind::Bit if is_plain => format!("{name} IS NOT NULL"),
-            Kind::Bit if from.kind == Kind::Decimal => {
-                format!("{name} NOT BETWEEN 0 AND {}", i64::MAX)
-            }
-            Kind::Time if is_number => format!("{name} NOT BETWEEN -8385959 AND 8385959"),
-            _ if to.is_temporal() && is_number => {
-                let whole_date = "^(0|[1-9][0-9]{5}([0-9]{2})?([0-9]{6})?)([.]0+)?$";
-                format!("CONCAT({name}) NOT REGEXP '{whole_date}'")
-            }
-            _ if to.is_integer() && is_plain => is_no_integer,
-            _ if to.is_integer() && is_number && !from.is_integer() => {
-                format!("{name} NOT BETWEEN {} AND {}", i64::MIN, i64::MAX)
-            }
-            _ => return None,
-        };
-        Some((column, condition))
+                && to.max_bytes() < from.max_bytes()
+        }
     };
-    old.columns.iter().filter_map(condition).collect()
+    let is_changed =
+        |from: &Column| new.columns.iter().any(|to| to.id == from.id && differs(&from.ty, &to.ty));
+    old.columns.iter().any(is_changed)
 }
 
 fn is_gbk(ty: &Type) -> bool {
@@ -219,17 +162,4 @@ pub(super) async fn check_added_zeros(op: &Operation<'_>, old: &Table, new: &Tab
     }
     let (kind, zero, name) = (column.ty.name(), column.ty.zero().to_text(op.cx), &column.name);
     Err(Error::new(1292, format!("Incorrect {kind} value: '{zero}' for column '{name}' at row 1")))
-}
-
-/// The condition for the values that change in a `FLOAT(M, D)` or `DOUBLE(M, D)`. MySQL and MariaDB
-/// keep them, unless something else in the statement makes them copy the table.
-fn is_rounded(name: &str, from: &Type, to: &Type) -> Option<String> {
-    let (kind, scale) = (to.name(), to.scale);
-    let (exact, whole) = (format!("CAST({name} AS DOUBLE)"), to.length - u32::from(scale));
-    let rounded = format!("ROUND({exact}, {scale})");
-    ((from.length, from.scale) != (to.length, scale)).then(|| {
-        format!(
-            "ABS({rounded}) >= 1e{whole} OR {exact} <> CAST(CAST({rounded} AS {kind}) AS DOUBLE)"
-        )
-    })
 }

@@ -4,11 +4,10 @@ use super::batch_size::{BATCH_ROWS_FIRST, next_batch, next_written_batch};
 use super::operation::Operation;
 use super::switch::Findings;
 use super::{conversion, dates, numbering};
-use crate::schema::columns::garbled;
 use sql_query::schema::{Column, ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
 use sql_store::{Isolation, Transaction};
-use sql_types::{Charset, Error, Kind, Result, SqlMode, Type, Value, alter, store};
+use sql_types::{Error, Kind, Result, SqlMode, Type, Value, alter, store};
 use std::sync::Arc;
 
 /// Turns rows of one definition into values for another.
@@ -18,8 +17,6 @@ pub struct Converter {
     /// The positions in `old` and in `new` of the columns whose values are copied.
     sources: Vec<usize>,
     pub targets: Vec<usize>,
-    /// The positions in `old` of the columns whose labels are found by their numbers.
-    relabelled: Vec<usize>,
     /// The positions in `old` and in `new` of the generated columns that may get other values.
     recomputed: (Vec<usize>, Vec<usize>),
     /// Writes `new`, and fills its other columns.
@@ -50,15 +47,9 @@ impl Converter {
             let dated = targets.iter().copied().filter(|at| new.columns[*at].ty.has_date());
             writer.skip_conversion(dated.collect());
         }
-        // A source's strict statement would have failed at such a label if it had made a copy.
-        let keeps_numbers = op.session.replication.copies_rows && op.cx.mode.is_strict();
-        let relabelled = sources.iter().zip(&targets).filter(|&(&from, &to)| {
-            keeps_numbers && is_garbled(&old.columns[from].ty, &new.columns[to].ty)
-        });
-        let relabelled = relabelled.map(|(&from, _)| from).collect();
         let recomputed = pairs(old, new, |column| conversion::is_affected(old, new, column));
         let (old, new) = (Arc::clone(old), Arc::clone(new));
-        Ok(Converter { old, new, sources, targets, relabelled, recomputed, writer })
+        Ok(Converter { old, new, sources, targets, recomputed, writer })
     }
 
     /// Replaces the values of rows with those for the columns `targets`.
@@ -71,7 +62,7 @@ impl Converter {
         findings: &mut Findings,
     ) -> Result<()> {
         op.cx.strict = op.cx.mode.is_strict();
-        let (is_replicated, quiet) = (op.session.replication.copies_rows, op.cx.quiet());
+        let quiet = op.cx.quiet();
         for at in dates::at_risk(op.cx.mode, &self.old, &self.new) {
             let is_cleared =
                 |row: &StoredRow| dates::is_cleared(&row.values[at], &self.old.columns[at], &quiet);
@@ -82,18 +73,9 @@ impl Converter {
             let value = |(&from, &to): (&usize, &usize)| {
                 let (value, to) = (std::mem::take(&mut row.values[from]), &self.new.columns[to]);
                 match value {
-                    Value::Enum(at @ 1.., _) if self.relabelled.contains(&from) => {
-                        Ok(Value::UInt(at))
-                    }
                     // The text of a SET does not show whether an empty member is among them.
                     Value::Enum(mask, _) if keeps_members(&self.old.columns[from].ty, &to.ty) => {
                         Ok(Value::UInt(mask))
-                    }
-                    // The source has taken these without a warning.
-                    _ if is_replicated && is_lost_quietly(&value, &to.ty) => {
-                        let (from, cx) = (&self.old.columns[from].ty, &cx.quiet());
-                        let value = alter(value, from, &to.ty, &to.name, number, cx)?;
-                        store(value, &to.ty, &to.name, number, cx)
                     }
                     _ => alter(value, &self.old.columns[from].ty, &to.ty, &to.name, number, cx),
                 }
@@ -193,13 +175,6 @@ pub async fn validate(op: &mut Operation<'_>, table: &Arc<Table>, unchecked: Tab
     Ok(())
 }
 
-fn is_garbled(from: &Type, to: &Type) -> bool {
-    let charsets = (from.collation.charset(), to.collation.charset());
-    matches!(charsets, (Charset::Utf8mb4 | Charset::Utf8mb3, Charset::Latin1))
-        && from.kind == to.kind
-        && from.labels().iter().map(|it| garbled(it)).eq(to.labels().iter().cloned())
-}
-
 /// The positions in `old` and in `new` of those wanted columns of `new` that both have.
 fn pairs(
     old: &Table,
@@ -245,15 +220,5 @@ impl Batches {
         (self.after, self.size) = (Some(last.key.clone()), next_batch(&rows));
         self.count += rows.len() as u64;
         Ok(Some((txn, rows)))
-    }
-}
-
-/// Whether MySQL replaces a value even in strict mode: NULL with the current time, and 0 with the
-/// empty label.
-fn is_lost_quietly(value: &Value, to: &Type) -> bool {
-    match value {
-        Value::Null => to.kind == Kind::Timestamp && !to.nullable,
-        Value::Int(0) | Value::UInt(0) => to.kind == Kind::Enum,
-        _ => false,
     }
 }

@@ -96,7 +96,6 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         // Without autocommit, the query has begun a transaction that could not see the new table.
         op.session.transactions.commit().await?;
     }
-    let query_warnings = op.cx.warning_count();
     let columns = source.as_ref().map_or(&[][..], |source| &source.columns);
     let mut stored = define(op, name, statement, columns)?;
     let strict = op.session.variables.settings.foreign_key_checks;
@@ -110,7 +109,6 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     if statement.temporary {
         op.session.engine.scratch.mark(&op.session.store, id).await?;
     }
-    let definition_warnings = op.cx.warning_count() - query_warnings;
     let filled = match source.zip(statement.query.as_ref()) {
         Some((source, (_, on_duplicate))) => fill(op, &stored.table, source, *on_duplicate).await,
         None => Ok(Outcome::default()),
@@ -123,16 +121,10 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         return filled;
     }
     let outcome = filled?;
-    if op.cx.replicates.is_some() && op.cx.warning_count() > definition_warnings {
-        return Err(Error::unsupported(
-            "the event of a CREATE TABLE … SELECT that warns, since the source may have stored \
-             other values; set binlog_format=ROW on the source",
-        ));
-    }
     check_local_times(op.session, op.cx)?;
     let mut edit = op.edit().await?;
     stored.complete_since = edit.catalog().generation;
-    if statement.query.is_none() && statement.like.is_none() && !statement.ignores_foreign_keys {
+    if statement.query.is_none() && statement.like.is_none() {
         references::store(&mut edit, None, stored)?;
         return op.publish(edit).await.map(|()| outcome);
     }
@@ -203,9 +195,6 @@ fn define(
     // The columns that only the definition has come first, and then those of the query.
     let place = |column: &Column| selected.iter().position(|r| same_name(&r.name, &column.name));
     table.columns.sort_by_key(place);
-    if statement.ignores_foreign_keys {
-        table.foreign_keys.clear();
-    }
     let strict = op.session.variables.settings.foreign_key_checks;
     references::check(catalog, &empty.table, table, strict)?;
     field::check(op, &empty.table, table)?;

@@ -121,7 +121,7 @@ pub fn unknown_tables(names: &BTreeSet<TableName>) -> Error {
 
 /// The statement for the binlog. It leaves out the temporary tables, because a replica would drop
 /// the stored tables that they hide.
-fn logged_drop(stored: &BTreeSet<TableName>, current: Option<&str>, if_exists: bool) -> String {
+pub fn logged_drop(stored: &BTreeSet<TableName>, current: Option<&str>, if_exists: bool) -> String {
     let quote = |TableName { database, name }: &TableName| {
         let database = Some(&**database).filter(|it| Some(*it) != current);
         quote_names(database.into_iter().chain([&**name]), ".")
@@ -132,7 +132,11 @@ fn logged_drop(stored: &BTreeSet<TableName>, current: Option<&str>, if_exists: b
 }
 
 /// Removes tables and views, and returns the tables.
-fn remove(op: &Operation, edit: &mut Edit, names: &BTreeSet<TableName>) -> Result<Vec<Arc<Table>>> {
+pub fn remove(
+    op: &Operation,
+    edit: &mut Edit,
+    names: &BTreeSet<TableName>,
+) -> Result<Vec<Arc<Table>>> {
     let mut tables = Vec::new();
     for name in names {
         if let Some(Object::Table(stored)) = edit.catalog().objects.get(name) {

@@ -14,6 +14,7 @@
 //! | `rebuild` | copies or checks a table while it is written |
 //! | `partitions` | removes the rows of dropped and truncated partitions |
 //! | `switch` | puts an altered definition in place of the old one |
+//! | `replace` | puts the tables that a replica has copied again in place of the old ones |
 //! | `repair` | repairs the indexes whose entries an earlier release has computed |
 //! | `retry` | says which failures builds, rebuilds and repairs retry |
 //! | `copy` | converts rows to a new definition, and copies a locked table |
@@ -54,6 +55,7 @@ mod rebuild;
 pub mod references;
 mod repair;
 pub mod repeat;
+pub mod replace;
 mod replayable;
 mod retry;
 mod switch;

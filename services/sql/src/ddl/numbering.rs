@@ -39,11 +39,6 @@ pub fn continues(old: &Table, new: &Table) -> bool {
     former.is_some_and(|former| new.columns.iter().any(|it| it.id == former.id))
 }
 
-/// The number of the AUTO_INCREMENT option, or 1.
-pub fn first_id(changes: &[Change]) -> u64 {
-    operation::next_id(changes).unwrap_or(1).max(1)
-}
-
 /// Lets the ids begin at the number of the AUTO_INCREMENT option, or after the former column's.
 pub(super) async fn begin(
     op: &Operation<'_>,

@@ -14,7 +14,7 @@
 mod dispatch;
 mod prepared;
 mod programs;
-mod transfer;
+pub mod transfer;
 
 pub use prepared::prepare;
 pub use programs::run_event;

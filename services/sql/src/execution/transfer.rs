@@ -8,6 +8,7 @@ mod views;
 
 use super::Request;
 use crate::binlog::doubts;
+use crate::engine::Engine;
 use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
@@ -17,12 +18,13 @@ use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::Transfer;
 use crate::syntax::{self, Statement};
-use crate::{access, execution};
+use crate::{access, ddl, execution};
 use futures_util::future::BoxFuture;
 use replication::replica::{
     Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, ViewFindings,
     compare_with_replica,
 };
+use replication::source::Recorder;
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
 use sql_types::SqlMode;
@@ -54,6 +56,13 @@ pub async fn run(
     let process = Arc::clone(&session.process);
     let listing = process.interruptible(Box::pin(perform(session, cx, step))).await??;
     listing.send(session, sink).await
+}
+
+/// A session for the replica's copies of single tables, whose changes are logged with `origin`.
+pub async fn open_target(engine: Arc<Engine>, origin: Vec<u8>) -> Result<Box<dyn Target>> {
+    let mut session = Session::for_replication(engine).await?;
+    (session.replication.copies_rows, session.replication.origin) = (true, Some(origin));
+    Ok(Box::new(Worker { process: Arc::clone(&session.process), session }))
 }
 
 async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Result<Listing> {
@@ -126,7 +135,10 @@ impl Target for Worker {
         truncations: usize,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let session = &mut self.session;
+            let (origin, session) = (self.session.replication.origin.clone(), &mut self.session);
+            if origin.is_some() {
+                run_with(session, b"BEGIN", &[]).await?;
+            }
             let defined = Arc::clone(&session.catalog.base_table(name)?.table);
             // The statement sees the stored generated columns as ordinary ones.
             let (mut table, mut has_stored) = (Table::clone(&defined), false);
@@ -148,7 +160,12 @@ impl Target for Worker {
             let changes = warnings.filter(|it| !matches!(it.level, Level::Note));
             let changed = changes.clone().find(|it| it.error.code != 1265);
             let changed = changed.or(changes.clone().nth(truncations));
-            changed.map_or(Ok(()), |warning| Err::<(), Error>(warning.error.clone()))
+            changed.map_or(Ok(()), |warning| Err::<(), Error>(warning.error.clone()))?;
+            let Some((origin, txn)) = origin.zip(session.transactions.open()) else {
+                return Ok(());
+            };
+            Recorder::origin(&txn, &origin)?;
+            run_with(session, b"COMMIT", &[]).await
         })
     }
 
@@ -227,6 +244,14 @@ impl Target for Worker {
         definition: &'a str,
     ) -> BoxFuture<'a, Result<ViewFindings>> {
         Box::pin(views::differences(self, view, definition))
+    }
+
+    fn replace_tables<'a>(
+        &'a mut self,
+        dropped: &'a BTreeSet<TableName>,
+        copies: &'a BTreeMap<TableName, TableName>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(ddl::replace::tables(&mut self.session, dropped, copies))
     }
 
     fn report(&self, progress: String) {

@@ -2,8 +2,7 @@
 
 use super::bulk::EmptyTable;
 use super::{
-    cascades, computed, definitions, determinism, engines, gaps, labels, local_times, programs,
-    rounding, settings,
+    cascades, definitions, determinism, engines, gaps, programs, safe_changes, settings, virtuals,
 };
 use crate::catalog::metadata_lock;
 use crate::engine::Engine;
@@ -11,15 +10,14 @@ use crate::results::Collected;
 use crate::session::Session;
 use crate::session::replication::check_local_times;
 use crate::statements::replication::set_read_only;
-use crate::syntax::change::{Change, Requirement};
-use crate::syntax::column::DefaultSpec;
+use crate::syntax::change::{Change, IndexKind, Requirement};
 use crate::syntax::cursor::{Cursor, Name};
 use crate::syntax::definition::Definition;
 use crate::syntax::{self, Statement};
 use crate::text::quote_string;
 use crate::{ddl, execution};
 use futures_util::future::BoxFuture;
-use replication::replica::{self, Changes, Claim, Filter, Triggers};
+use replication::replica::{self, Changes, Claim, ForeignKey, Target, Triggers};
 use replication::{Query, RowChange, Setting};
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
@@ -133,18 +131,12 @@ impl replica::Session for Applier {
                 cascades::check_types(&self.session.catalog, &changes.table)?;
             }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
-            session.replication.applies_mariadb = changes.is_mariadb;
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
                 cascades::check_parent(&session.catalog, &changes.table)?;
             }
-            let mut uncertain = computed::uncertain_virtuals(changes, &cx)?;
-            // An update leaves out the columns that it has not changed.
+            virtuals::warn(session, changes.is_mariadb, &changes.table)?;
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
-            let may_omit = is_update || changes.is_mariadb;
-            let omitted = Vec::from_iter(
-                uncertain.extract_if(.., |(at, _)| may_omit && changes.gaps.after.contains(at)),
-            );
             let empty = match changes.may_be_buffered && !is_update {
                 true => EmptyTable::find(session, txn, &changes.table).await?,
                 false => None,
@@ -153,16 +145,8 @@ impl replica::Session for Applier {
             for number in 0..changes.rows.len() {
                 let change = gaps::fill((session, txn, &mut cx), &writer, changes, number).await?;
                 let RowChange { before, after } = &*change;
-                computed::check_gaps(session, changes, &change, &omitted)?;
-                if let Some(row) = after {
-                    computed::check_row(session, txn, changes, row, &uncertain)?;
-                }
                 let environment = Environment { session, transaction: txn, context: &mut cx };
                 writer.apply_row(environment, before.as_deref(), after.as_deref(), finder).await?;
-            }
-            match changes.is_from_cluster {
-                true => session.replication.cascaded.clear(),
-                false => computed::check_cascades(session, changes.is_mariadb)?,
             }
             if let Some(table) = empty {
                 table.confirm(session, txn).await?;
@@ -190,9 +174,7 @@ impl replica::Session for Applier {
             let result = self.change_rows(txn, statement, &text, triggers).await;
             self.session.variables.settings.insert_id = None;
             crate::analyzer::note_changes(&mut self.session);
-            result
-                .and(computed::check_cascades(&mut self.session, statement.query.is_mariadb))
-                .map_err(|error| within(&text, error))
+            result.map_err(|error| within(&text, error))
         })
     }
 
@@ -207,25 +189,30 @@ impl replica::Session for Applier {
         })
     }
 
-    fn check_filter<'a>(&'a mut self, filter: &'a Filter) -> BoxFuture<'a, Result<()>> {
+    fn foreign_keys(&mut self) -> BoxFuture<'_, Result<Vec<ForeignKey>>> {
         Box::pin(async move {
-            if filter.is_empty() {
-                return Ok(());
-            }
             self.session.refresh().await?;
             let tables = self.session.catalog.objects.values().filter_map(|it| it.as_table());
-            for Table { name, foreign_keys, .. } in tables.map(|it| &*it.table) {
-                let cut = foreign_keys.iter().find(|key| !filter.has_table(&key.parent));
-                if let Some(key) = cut.filter(|_| filter.has_table(name)) {
-                    return Err(Error::unsupported(format!(
-                        "the foreign key {} of {}.{}, whose parent the filter leaves out; let both \
-                         tables pass or neither",
-                        key.name, name.database, name.name
-                    )));
-                }
-            }
-            Ok(())
+            let keys = tables.flat_map(|stored| {
+                stored.table.foreign_keys.iter().map(|key| ForeignKey {
+                    name: key.name.clone(),
+                    child: stored.table.name.clone(),
+                    parent: key.parent.clone(),
+                    parent_columns: key.parent_columns.clone(),
+                    cascades: key.changes_rows(),
+                })
+            });
+            Ok(keys.collect())
         })
+    }
+
+    fn set_copied(&mut self, tables: BTreeSet<TableName>) {
+        self.session.replication.copied = tables;
+        self.writers.clear();
+    }
+
+    fn open_target(&mut self, origin: Vec<u8>) -> BoxFuture<'_, Result<Box<dyn Target>>> {
+        Box::pin(execution::transfer::open_target(Arc::clone(&self.session.engine), origin))
     }
 
     fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>> {
@@ -276,12 +263,15 @@ impl Applier {
     }
 
     fn writer(&mut self, changes: &Changes, cx: &Context) -> Result<Arc<TableWriter>> {
+        // The source has checked the rows, and a table that is copied may lack their parents.
+        let checks_keys = changes.foreign_key_checks
+            && (self.session.replication.copied.is_empty() || self.runs_cascade(changes));
         let Applier { session, writers, writers_version, .. } = self;
-        session.variables.settings.foreign_key_checks = changes.foreign_key_checks;
+        session.variables.settings.foreign_key_checks = checks_keys;
         if std::mem::replace(writers_version, session.catalog.version) != session.catalog.version {
             writers.clear();
         }
-        let key = (changes.table.id, changes.foreign_key_checks);
+        let key = (changes.table.id, checks_keys);
         if let Some(writer) = writers.get(&key) {
             return Ok(Arc::clone(writer));
         }
@@ -289,9 +279,23 @@ impl Applier {
         Ok(Arc::clone(writers.entry(key).or_insert(writer)))
     }
 
+    /// Whether these changes delete a row or change a column that a cascade follows.
+    fn runs_cascade(&self, Changes { table, rows, gaps, .. }: &Changes) -> bool {
+        let keys = self.session.catalog.children(&table.name).flat_map(|it| &it.table.foreign_keys);
+        let keys = keys.filter(|key| key.parent == table.name && key.changes_rows());
+        let names = keys.flat_map(|key| &key.parent_columns);
+        names.filter_map(|name| table.column_named(name)).any(|at| {
+            rows.iter().any(|RowChange { before, after }| match (before, after) {
+                (Some(before), Some(after)) if !gaps.after.contains(&at) => {
+                    gaps.before.contains(&at) || before[at] != after[at]
+                }
+                _ => after.is_none(),
+            })
+        })
+    }
+
     /// Gives the session the settings that a statement had on the source.
     async fn adopt(&mut self, query: &Query) -> Result<Context> {
-        self.session.replication.applies_mariadb = query.is_mariadb;
         let collation = |id| quote_string(Collation::from_id(id).unwrap_or_default().name());
         let settings = format!(
             "SET sql_mode = '{}', collation_server = {}, collation_connection = {}, \
@@ -349,7 +353,6 @@ impl Applier {
         let written = Vec::from_iter(written.map(|(table, _)| &**table));
         let tokens = sql_query::syntax::tokenize(text, cx.mode)?;
         settings::check_change(&statement.query, &tokens, plan.tables())?;
-        rounding::check_change(&statement.query)?;
         determinism::check_triggers(&tokens, &written, triggers)?;
         let shape = determinism::shape(&self.session, (&parsed, &plan), &statement.variables, &cx)?;
         self.check_source_tables(&statement.query, &tokens, &plan, &written).await?;
@@ -428,7 +431,7 @@ impl Applier {
         }
         settings::check_text(query)?;
         let (text, mut cx) = (definitions::translate(query, text)?, self.adopt(query).await?);
-        let text = &local_times::with_offsets(&self.session, &cx, query, text).await?;
+        let text = &text[..];
         let refuse = |what: &str| {
             Err(Error::unsupported(format!("{what}; set binlog_format=ROW on the source")))
         };
@@ -453,56 +456,60 @@ impl Applier {
                 !matches!(it, Change::Requires(Requirement::Instant | Requirement::NoLock))
             });
         }
-        engines::ignore_keys(query, &mut definition);
         engines::add_default(query, &mut definition);
-        labels::adopt(&mut self.session, query, &mut definition).await?;
-        if !self.session.replication.replays_saved() || may_invent_values(&definition) {
-            definitions::check(&mut self.session, query, &definition, &tokens).await?;
+        let result = async {
+            safe_changes::check(&mut self.session, query, &definition, &tokens).await?;
+            check_local_times(&self.session, &cx)?;
+            ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
+        };
+        match (Box::pin(result).await, &definition) {
+            (Err(error), Definition::AlterTable(name, changes)) if lacks_index(changes, &error) => {
+                replica::warn_of_index(&self.session.resolve(name)?, &within(text, error));
+                Ok(())
+            }
+            (result, _) => result,
         }
-        check_local_times(&self.session, &cx)?;
-        if matches!(&definition, Definition::CreateTable(it) if it.query.is_some()) {
-            cx.replicates = Some(server_of(query));
-        }
-        ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
     }
 
-    /// OPTIMIZE TABLE may copy a table, and then computes its stored generated columns again.
     async fn check_optimize(&mut self, query: &Query, names: &[Name]) -> Result<()> {
         self.adopt(query).await?;
         self.session.refresh().await?;
         for name in names {
             if let Ok(stored) = self.session.base_table(&self.session.resolve(name)?) {
-                let (session, table) = (&mut self.session, &stored.table);
-                Box::pin(definitions::check_generated(session, query, table, table, &[])).await?;
-                Box::pin(super::invalid_dates::check(session, query, table, table)).await?;
-                Box::pin(super::repeated_hour::check(session, query, (table, table), &[])).await?;
+                Box::pin(safe_changes::check_optimize(&mut self.session, query, &stored)).await?;
             }
         }
         Ok(())
     }
 }
 
+/// Whether a statement has failed only because one index cannot exist here. That changes no row.
+fn lacks_index(changes: &[Change], error: &Error) -> bool {
+    let mut changes = changes.iter().filter(|it| !matches!(it, Change::Requires(_)));
+    let codes: &[u16] = match (changes.next(), changes.next()) {
+        (Some(Change::AddIndex(index)), None) if index.kind != IndexKind::Primary => &[1235],
+        (
+            Some(Change::DropIndex(_) | Change::RenameIndex(..) | Change::SetIndexInvisible(..)),
+            None,
+        ) => &[1091, 1176],
+        _ => &[],
+    };
+    codes.contains(&error.code)
+}
+
 fn server_of(query: &Query) -> Server {
     if query.is_mariadb { Server::MariaDb } else { Server::MySql }
 }
 
-/// Whether Underpin itself may give the rows other values when it runs a definition again.
-fn may_invent_values(definition: &Definition) -> bool {
-    definitions::columns(definition).any(|column| {
-        column.auto_increment.is_some()
-            || matches!(column.default, Some(DefaultSpec::Expression(_)))
-    })
-}
-
 /// The table of an ALTER TABLE that only maintains partitions, and whether it may be copied for that.
-pub(super) fn maintained_table(cursor: &mut Cursor) -> Option<(Name, bool)> {
+fn maintained_table(cursor: &mut Cursor) -> Option<(Name, bool)> {
     let name = cursor.take("ALTER TABLE").then(|| cursor.name())?.ok()?;
     let verb = cursor.take_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REBUILD", "REPAIR"])?;
     cursor.sees("PARTITION").then_some((name, matches!(verb, "OPTIMIZE" | "REBUILD")))
 }
 
 /// The text of a statement in UTF-8.
-pub(super) fn decode(query: &Query) -> Cow<'_, [u8]> {
+fn decode(query: &Query) -> Cow<'_, [u8]> {
     let charset = Collation::from_id(query.client_collation).map(Collation::charset);
     let is_binary = query.connection_collation == Collation::Binary.id();
     let charset = charset.unwrap_or(Charset::Binary);

@@ -5,11 +5,11 @@
 //! source is asked for one of the first rows. It may also have deleted that row since, which is why
 //! the replica goes on.
 
-use super::partitions::identifying_columns;
+use crate::schema::columns::is_hidden;
 use crate::session::Session;
 use crate::text::quote_name;
 use replication::replica::Probe;
-use sql_query::schema::Table;
+use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::Transaction;
 use sql_types::{Context, Error, Kind, Result, Value};
@@ -38,12 +38,8 @@ impl EmptyTable {
     pub async fn confirm(self, session: &mut Session, txn: &Transaction) -> Result<()> {
         let EmptyTable(table) = &self;
         let Some(row) = first_row(session, txn, table).await? else { return Ok(()) };
-        let mut columns = identifying_columns(table);
-        if table.primary_key().is_none() {
-            let is_comparable = |kind| matches!(kind, Kind::TinyText | Kind::Text | Kind::Double);
-            columns.extend(table.columns.iter().filter(|it| is_comparable(it.ty.kind)));
-        }
-        let tests = columns.into_iter().map(|column| {
+        let columns = table.columns.iter().filter(|it| identifies(table, it));
+        let tests = columns.map(|column| {
             let value = row[table.position(column.id)].to_sql(&Context::default());
             format!(" AND {} <=> {value}", quote_name(&column.name))
         });
@@ -74,6 +70,17 @@ impl EmptyTable {
         }
         Ok(())
     }
+}
+
+/// Whether a column belongs to the primary key, if there is one, and its values can be compared.
+fn identifies(table: &Table, column: &Column) -> bool {
+    let Column { ty, id, .. } = column;
+    let is_comparable = ty.is_integer()
+        || ty.is_temporal()
+        || matches!(ty.kind, Kind::Year | Kind::Decimal | Kind::Double)
+        || (Kind::Char..=Kind::Text).contains(&ty.kind);
+    let is_key = table.primary_key().is_none_or(|key| key.parts.iter().any(|it| it.column == *id));
+    is_comparable && is_key && !is_hidden(column)
 }
 
 async fn first_row(

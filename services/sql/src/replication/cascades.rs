@@ -7,6 +7,7 @@ use crate::ddl::{alter, references};
 use crate::session::Session;
 use crate::syntax::change::Change;
 use replication::Query;
+use replication::replica::Claim;
 use sql_query::Plan;
 use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, TableName, same_name};
 use sql_query::syntax::{Token, TokenWithSpan};
@@ -32,8 +33,9 @@ pub fn check_change(
     if alter::breaks_cascades(catalog, old, new, changes)
         || query.is_mariadb && may_copy && (is_lost || own().any(drops))
     {
-        return Err(Error::unsupported(
-            "RENAME or MariaDB's DROP CONSTRAINT together with other changes, after which the \
+        return Err(Error::new(
+            Claim::UNREPAIRABLE,
+            "After RENAME or MariaDB's DROP CONSTRAINT together with other changes, the \
              source may run other cascades than it shows; repair its foreign keys, make the \
              changes here one by one, and skip the statement",
         ));

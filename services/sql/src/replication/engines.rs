@@ -13,29 +13,14 @@ use crate::syntax::change::Change;
 use crate::syntax::definition::Definition;
 use replication::replica::Probe;
 use replication::{Query, Setting};
-use sql_query::schema::{ForeignKey, ReferentialAction, Table};
-use sql_types::{Error, Result, SqlMode};
-
-/// Leaves out the foreign keys of a new table whose statement names an engine that ignores them.
-/// Without NO_ENGINE_SUBSTITUTION, the source must confirm that it has used that engine.
-pub fn ignore_keys(query: &Query, definition: &mut Definition) {
-    let Definition::CreateTable(table) = definition else { return };
-    table.ignores_foreign_keys = names_other_engine(&table.changes) == Some(true)
-        && table.changes.iter().any(|change| matches!(change, Change::AddForeignKey(_)))
-        && (query.mode.has(SqlMode::NO_ENGINE_SUBSTITUTION)
-            || query.settings.contains(&Setting::OtherEngine));
-}
+use sql_query::schema::{ForeignKey, Table};
+use sql_types::{Error, Result};
 
 /// Gives a new table that names no engine the one that it has on the source, or else the source's
 /// default. All but InnoDB count as MyISAM.
 pub fn add_default(query: &Query, definition: &mut Definition) {
     let Definition::CreateTable(table) = definition else { return };
-    let is_other = |setting: &Setting| match setting {
-        Setting::OtherDefaultEngine | Setting::OtherEngine => true,
-        // The rows of a query come without an event that shows the engine.
-        Setting::UnknownEngine => table.query.is_some(),
-        _ => false,
-    };
+    let is_other = |it: &Setting| matches!(it, Setting::OtherDefaultEngine | Setting::OtherEngine);
     if table.like.is_none()
         && names_other_engine(&table.changes).is_none()
         && query.settings.iter().any(is_other)
@@ -46,14 +31,8 @@ pub fn add_default(query: &Query, definition: &mut Definition) {
 
 /// Checks the foreign keys that a definition adds.
 pub fn check_keys(has_other_engine: bool, changes: &[Change]) -> Result<()> {
-    let cascades = |change: &Change| match change {
-        Change::AddForeignKey(key) => writes(key.on_delete) || writes(key.on_update),
-        _ => false,
-    };
-    match has_other_engine && changes.iter().any(cascades) {
-        true => Err(ignored("if it is InnoDB, run the statement here and skip it")),
-        false => Ok(()),
-    }
+    let adds_key = changes.iter().any(|it| matches!(it, Change::AddForeignKey(_)));
+    if has_other_engine && adds_key { Err(ignored()) } else { Ok(()) }
 }
 
 /// A table that is converted to InnoDB does not get the foreign keys that it has ignored.
@@ -72,8 +51,7 @@ pub async fn check_conversion(
         Ok(text) => text.matches(" FOREIGN KEY (").count() >= old.table.foreign_keys.len(),
         Err(_) => !query.settings.contains(&Setting::UnknownEngine),
     };
-    let advice = "drop the keys here that the source lacks, or skip the statement if it has all";
-    if has_them { Ok(()) } else { Err(ignored(advice)) }
+    if has_them { Ok(()) } else { Err(ignored()) }
 }
 
 /// Checks the tables that a statement has written before it was rolled back. A source logs such a
@@ -97,7 +75,11 @@ pub async fn check_rollback(session: &Session, written: &[&Table]) -> Result<()>
 
 /// Checks a table whose engine may have no transactions on the source.
 pub fn check_written(table: &Table) -> Result<()> {
-    if has_cascades(table) { Err(ignored("drop the key here")) } else { Ok(()) }
+    if !has_cascades(table) {
+        return Ok(());
+    }
+    let Error { code, message, .. } = ignored();
+    Err(Error::new(code, format!("{message}; run COPY TABLE for it, and START REPLICA")))
 }
 
 /// Checks a table whose engine has no transactions on the source, and remembers that.
@@ -120,12 +102,6 @@ fn has_cascades(table: &Table) -> bool {
     table.foreign_keys.iter().any(ForeignKey::changes_rows)
 }
 
-fn writes(action: ReferentialAction) -> bool {
-    matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull)
-}
-
-fn ignored(advice: &str) -> Error {
-    Error::unsupported(format!(
-        "a cascading foreign key on a table whose engine ignores it on the source; {advice}"
-    ))
+fn ignored() -> Error {
+    Error::unsupported("a foreign key on a table whose engine ignores it on the source")
 }

@@ -1,4 +1,4 @@
-//! Refuses a RENAME TABLE of MariaDB's that was about a temporary table.
+//! Notices a RENAME TABLE of MariaDB's that was about a temporary table.
 //!
 //! MariaDB logs the whole statement if it renames a stored table too, and does not mark it. The
 //! source then still has the stored table that the temporary one was hiding.
@@ -23,7 +23,7 @@ pub async fn check(session: &mut Session, pairs: &[(Name, Name)]) -> Result<()> 
         {
             return Err(Error::unsupported(format!(
                 "renaming {}.{}, which the source still has under that name, so it may have \
-                 renamed a temporary table; rename the right tables here, and skip the statement",
+                 renamed a temporary table",
                 old.database, old.name
             )));
         }

@@ -3,15 +3,13 @@
 //! A setting stops the replica only at the statements that it could have affected.
 
 use super::determinism::{is_word, refuse};
-use super::{collations, mariadb};
-use crate::binlog::{comments, generated, known};
+use crate::binlog::{comments, generated};
 use crate::schema::expression;
 use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
-use sql_query::BoundCall;
-use sql_query::schema::{Column, ColumnDefault, Table};
+use sql_query::schema::{Column, Table};
 use sql_query::syntax::{TokenWithSpan, string_bytes};
-use sql_types::{Collation, Context, Error, Kind, Result, Type, Value};
+use sql_types::{Collation, Error, Kind, Result, SqlMode};
 use std::sync::Arc;
 
 /// Checks that the text of any statement is read here as it was on the source.
@@ -34,6 +32,7 @@ pub fn check_change(
     tokens: &[TokenWithSpan],
     tables: &[(Arc<Table>, bool)],
 ) -> Result<()> {
+    refuse(rounds_fractions(query).then(|| "TIME_ROUND_FRACTIONAL".into()))?;
     let mut types = tables.iter().flat_map(|(table, _)| &table.columns).map(|column| &column.ty);
     if query.settings.contains(&Setting::PaddedChars)
         && types.any(|ty| ty.kind == Kind::Char && ty.is_text())
@@ -92,58 +91,13 @@ fn check_expressions(query: &Query, tokens: &[TokenWithSpan]) -> Result<()> {
     refuse(query.settings.iter().find_map(matters).map(String::from))
 }
 
-/// What may give a column's default or generated value another result on the source.
-pub fn column_dependency(
-    is_mariadb: bool,
-    table: &Arc<Table>,
-    column: &Column,
-    cx: &Context,
-) -> Result<Option<String>> {
-    let mut reason = known::dependency(table, column, cx)?;
-    if reason.is_none() && is_mariadb {
-        let calls = known::calls(table, column, cx)?;
-        reason = mariadb::differing_call(&calls).or_else(|| collations::default_comparison(&calls));
-    }
-    Ok(reason.map(|it| format!("{it} in the column {}", column.name)))
-}
-
-/// The same for a value that a statement has computed, whose `lc_time_names` is known.
-pub fn statement_dependency(
-    query: &Query,
-    table: &Arc<Table>,
-    column: &Column,
-    cx: &Context,
-) -> Result<Option<String>> {
-    if query.settings.contains(&Setting::Locale)
-        && known::calls(table, column, cx)?.iter().any(writes_names)
-    {
-        return Ok(Some(format!("lc_time_names in the column {}", column.name)));
-    }
-    let is_char = |ty: &Type| ty.kind == Kind::Char && ty.is_text();
-    if query.settings.contains(&Setting::PaddedChars)
-        && table.columns.iter().any(|it| is_char(&it.ty))
-        && (column.generated.is_some()
-            || matches!(column.default, Some(ColumnDefault::Expression(_))))
-    {
-        return Ok(Some(format!("PAD_CHAR_TO_FULL_LENGTH in the column {}", column.name)));
-    }
-    column_dependency(query.is_mariadb, table, column, cx)
+/// In this mode, MariaDB cuts the fraction of a second off in many places where MySQL rounds it.
+pub fn rounds_fractions(query: &Query) -> bool {
+    query.is_mariadb && !query.mode.has(SqlMode::TIME_TRUNCATE_FRACTIONAL)
 }
 
 pub fn has_empty_string(tokens: &[TokenWithSpan]) -> bool {
     tokens.iter().any(|it| string_bytes(&it.token).is_some_and(|bytes| bytes.is_empty()))
-}
-
-/// Whether a call may write the name of a day or a month.
-fn writes_names(call: &BoundCall) -> bool {
-    match (&*call.name, &call.arguments[..]) {
-        ("dayname" | "monthname", _) => true,
-        ("date_format" | "from_unixtime", [_, format]) => {
-            let format = format.constant.as_ref().and_then(Value::as_str);
-            format.is_none_or(|it| ["%a", "%b", "%M", "%W"].iter().any(|name| it.contains(name)))
-        }
-        _ => false,
-    }
 }
 
 /// Whether a number is that of one of MySQL's or MariaDB's collations of utf8mb3 and utf8mb4.

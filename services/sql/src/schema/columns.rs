@@ -42,7 +42,6 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     for change in changes {
         match change {
             Change::DropColumn(name) => drop_column(draft, name)?,
-            Change::GarbleLabels(name) => garble_labels(draft, name)?,
             Change::Convert(_) => convert(draft, changes)?,
             _ => {}
         }
@@ -204,19 +203,6 @@ fn storable(labels: &[String], charset: Charset) -> Vec<String> {
     let replace =
         |label: &String| label.chars().map(|it| if fits(it) { it } else { '?' }).collect();
     labels.iter().map(replace).collect()
-}
-
-/// The label that has the same bytes in latin1.
-pub fn garbled(label: &str) -> String {
-    String::from_utf8_lossy(&Charset::Latin1.decode(label.as_bytes())).into_owned()
-}
-
-fn garble_labels(draft: &mut Draft, name: &str) -> Result<()> {
-    let position = new_position(&draft.table, name)?;
-    let ty = &mut draft.table.columns[position].ty;
-    ty.labels = Some(Vec::from_iter(ty.labels().iter().map(|it| garbled(it))).into());
-    ty.collation = Collation::Latin1SwedishCi;
-    Ok(())
 }
 
 /// Making a column virtual would discard its values.

@@ -6,9 +6,9 @@ use replication::replica::{Claim, Coordinates};
 use replication::source::Recorder;
 use replication::{GtidSet, Identity};
 use sql_query::TableWriter;
-use sql_query::schema::{Table, TableId};
+use sql_query::schema::{ColumnId, Table, TableId, TableName};
 use sql_types::{Collation, Context, Error, Result, SqlMode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,14 +36,14 @@ pub struct ReplicationState {
     pub variables: ReplicationVariables,
     /// Whether the session stores values of generated columns that another server has computed.
     pub copies_rows: bool,
-    /// Whether the applier's running event is from MariaDB.
-    pub applies_mariadb: bool,
+    /// The tables that the replica is copying again, if the session applies events.
+    pub copied: BTreeSet<TableName>,
+    /// The virtual columns that the applier has looked at, with their expressions.
+    pub judged_virtuals: BTreeSet<(TableId, ColumnId, Option<String>)>,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
     /// For the tables that were written last.
     pub analyses: Vec<Arc<Analysis>>,
-    /// The positions of the generated columns whose inputs the applier's cascades have changed.
-    pub cascaded: BTreeMap<(TableId, usize), Arc<Table>>,
     /// Whether the client is a MySQL replica, or `mysqlbinlog`.
     pub feeds_mysql: bool,
 }
@@ -117,7 +117,7 @@ pub fn check_local_times(session: &Session, cx: &Context) -> Result<()> {
     }
     Err(Error::unsupported(
         "statements with a local time that occurs twice in the source's system time zone; set \
-         time_zone on the source to an offset or a name, run the statement here and skip it",
+         time_zone on the source to an offset or a name",
     ))
 }
 

@@ -29,6 +29,7 @@ pub async fn promote(
 ) -> Result<Listing> {
     let engine = Arc::clone(&session.engine);
     let replica = &engine.replication.replica;
+    replica.check_not_copying().await?;
     let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);
     let farewell = match manner {
         Manner::Switchover => Farewell { is_complete: true, has_own_source: false },

@@ -1,11 +1,11 @@
-//! SHOW REPLICA STATUS, with the columns of MySQL 8.4 in their order, and then `Missing_Programs`.
+//! SHOW REPLICA STATUS, with the columns of MySQL 8.4 in their order, and then two of our own.
 
 use crate::catalog::Catalog;
 use crate::listing::Listing;
 use crate::settings::IMPORTING;
 use crate::syntax::program::Kind;
 use replication::GtidSet;
-use replication::replica::{MissingProgram, Role, Status};
+use replication::replica::{MissingProgram, PendingCopy, Role, Status};
 use sql_query::schema::TableName;
 use sql_types::{DateTime, Value};
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ const HEADINGS: &str = "Replica_IO_State,Source_Host,Source_User,Source_Port:uin
     Last_IO_Error_Timestamp,Last_SQL_Error_Timestamp,Source_SSL_Crl,Source_SSL_Crlpath,\
     Retrieved_Gtid_Set:text,Executed_Gtid_Set:text,Auto_Position:uint,Replicate_Rewrite_DB,\
     Channel_Name,Source_TLS_Version,Source_public_key_path,Get_Source_public_key:uint,\
-    Network_Namespace,Missing_Programs:text";
+    Network_Namespace,Missing_Programs:text,Copying_Tables:text";
 
 /// Removes the missing programs that an administrator has created since.
 pub fn forget_created(status: &mut Status, catalog: &Catalog) {
@@ -60,6 +60,9 @@ fn value(heading: &str, status: &Status, executed: &GtidSet) -> Value {
         "Replicate_Do_Table" => tables(&source.filter.tables),
         "Replicate_Ignore_Table" => tables(&source.filter.ignored_tables),
         "Replica_SQL_Running_State" if status.is_importing => IMPORTING.into(),
+        "Replica_SQL_Running_State" if applies && !status.copying.is_empty() => {
+            "Copying tables from the source again".into()
+        }
         "Replica_IO_State" if *is_connected => "Waiting for source to send event".into(),
         "Replica_IO_State" if receives => "Connecting to source".into(),
         "Replica_IO_Running" if receives && !is_connected => "Connecting".into(),
@@ -103,6 +106,12 @@ fn value(heading: &str, status: &Status, executed: &GtidSet) -> Value {
                 format!("{kind} {}.{}: {reason}", name.database, name.name)
             };
             Vec::from_iter(status.missing_programs.iter().map(line)).join("\n").into()
+        }
+        "Copying_Tables" => {
+            let line = |PendingCopy { name, reason, .. }: &PendingCopy| {
+                format!("{}.{}: {}", name.database, name.name, reason.replace('\n', " "))
+            };
+            Vec::from_iter(status.copying.iter().map(line)).join("\n").into()
         }
         "Until_Condition" => "None".into(),
         "SQL_Remaining_Delay" => Value::Null,

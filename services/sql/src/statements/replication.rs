@@ -2,18 +2,20 @@
 
 use super::promotion::{self, Manner};
 use super::{changefeeds, replica_status};
-use crate::access;
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
 use crate::session::{Session, importing};
 use crate::statements::set;
+use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Rule};
+use crate::text::quote_name;
+use crate::{access, ddl};
 use replication::replica::{Replica, Source};
 use replication::source::{self, EventListing, Position};
-use sql_query::schema::Authors;
+use sql_query::schema::{Authors, TableName};
 use sql_query::{Outcome, store_error};
 use sql_store::Isolation;
-use sql_types::{Context, Error, Result, Value};
+use sql_types::{Context, Error, Level, Result, Value};
 use std::sync::Arc;
 
 /// The most that the answer to SHOW BINLOG EVENTS may take.
@@ -61,7 +63,9 @@ async fn execute(
         Command::ChangeSource(_) | Command::ChangeFilter(_) => {
             Some(replica.exclude_others_after_import().await?)
         }
-        Command::Start(_) | Command::Reset { .. } => Some(replica.exclude_others().await?),
+        Command::Start(_) | Command::Reset { .. } | Command::CopyTables(_) => {
+            Some(replica.exclude_others().await?)
+        }
         _ => None,
     };
     match command {
@@ -88,6 +92,13 @@ async fn execute(
             if *all && !had_source {
                 replica.forget_former_source().await?;
             }
+            if *all {
+                give_up_copies(session, cx).await?;
+            }
+        }
+        Command::CopyTables(names) => {
+            let names = names.iter().map(|name| session.resolve(name)).collect::<Result<_>>()?;
+            replica.copy_again(names).await?;
         }
         Command::Purge(name) => source::purge(store, name).await?,
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
@@ -140,6 +151,29 @@ async fn execute(
         }
     }
     Ok(None)
+}
+
+/// Drops the unfinished copies of tables, and warns that the old ones are not the source's.
+async fn give_up_copies(session: &mut Session, cx: &Context) -> Result<()> {
+    let replica = Arc::clone(&session.engine.replication.replica);
+    let names = replica.forget_copies().await?;
+    for TableName { database, name } in &names {
+        let message = format!("{database}.{name} lacks changes of the source, and was not copied");
+        tracing::warn!("the SQL replica was reset: {message}");
+        cx.record(Level::Warning, Error::new(1872, message));
+    }
+    let prefix = replica.copy_prefix().await?;
+    session.refresh().await?;
+    let databases = session.catalog.databases.keys().filter(|it| it.starts_with(&prefix));
+    for name in Vec::from_iter(databases.cloned()) {
+        let mut own = Session::for_replication(Arc::clone(&session.engine)).await?;
+        own.variables.settings.foreign_key_checks = false;
+        let text = format!("DROP DATABASE IF EXISTS {}", quote_name(&name));
+        let (cx, removal) =
+            (&mut own.new_context(), Definition::DropDatabase { name, if_exists: true });
+        Box::pin(ddl::execute(&mut own, cx, &removal, text.as_bytes())).await?;
+    }
+    Ok(())
 }
 
 async fn events(

@@ -37,8 +37,6 @@ pub enum Change {
     Collation(CollationSpec),
     /// CONVERT TO CHARACTER SET, which changes the columns too.
     Convert(CollationSpec),
-    /// Reads the UTF-8 bytes of a column's labels as latin1. Only a replica makes this change.
-    GarbleLabels(String),
     Comment(String),
     AutoIncrement(u64),
     /// Every engine is InnoDB here.

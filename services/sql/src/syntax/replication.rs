@@ -1,7 +1,7 @@
 //! Parses the statements of replication, in their present and their older spellings.
 
 use super::Statement;
-use super::cursor::Cursor;
+use super::cursor::{Cursor, Name};
 use replication::changefeed::Start;
 use replication::replica::Roles;
 use sql_query::schema::TableName;
@@ -22,6 +22,8 @@ pub enum Command {
     Promote {
         fences: bool,
     },
+    /// `COPY TABLE … FROM REPLICATION SOURCE`.
+    CopyTables(Vec<Name>),
     Purge(String),
     ShowReplica {
         old_names: bool,
@@ -112,6 +114,10 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         Command::Stop(roles(cursor))
     } else if sees(&["RESET REPLICA", "RESET SLAVE"]) {
         Command::Reset { all: cursor.take("ALL") }
+    } else if sees(&["COPY TABLE"]) {
+        let names = cursor.list(Cursor::name)?;
+        cursor.expect("FROM REPLICATION SOURCE")?;
+        Command::CopyTables(names)
     } else if sees(&["PROMOTE REPLICA"]) {
         Command::Promote { fences: !cursor.take("WITHOUT FENCING") }
     } else if sees(&["SHOW FORMER SOURCE"]) {

@@ -23,8 +23,6 @@ pub struct CreateTable {
     pub changes: Vec<Change>,
     /// The text of the query that fills the table.
     pub query: Option<(Vec<u8>, OnDuplicate)>,
-    /// Set for a replicated table whose engine ignores them on the source. Their indexes stay.
-    pub ignores_foreign_keys: bool,
 }
 
 /// Reads what follows CREATE [TEMPORARY] TABLE.
@@ -38,7 +36,6 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Result<Cre
         like: None,
         changes: Vec::new(),
         query: None,
-        ignores_foreign_keys: false,
     };
     let mut inside = cursor.clone();
     let opened = inside.take_token(&Token::LParen);

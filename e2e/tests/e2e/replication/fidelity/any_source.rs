@@ -1,6 +1,6 @@
 //! Cases for both MySQL and MariaDB as the source.
 
-use super::Expected::{Same, Stop};
+use super::Expected::{Copied, Same, Stop, Warned};
 use super::{Case, RECOMPUTED, WIDE};
 
 pub(super) const ANY_SOURCE: &[Case] = &[
@@ -16,7 +16,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         "SET sql_mode = 'ALLOW_INVALID_DATES', binlog_format = ROW;
         CREATE TABLE earliest (id INT PRIMARY KEY, d DATE, e DATE, v INT AS (LEAST(d, e) = d));
         INSERT INTO earliest (id, d, e) VALUES (1, '2020-02-31', '2021-01-01')",
-        Stop("virtual column"),
+        Warned,
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
@@ -40,7 +40,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "SET sql_mode = 'ALLOW_INVALID_DATES';\nINSERT INTO leap VALUES (3, '2020-02-31');
         SET sql_mode = '';\nALTER TABLE leap FORCE, ALGORITHM = COPY",
-        Stop("clears if it copies the table"),
+        Copied,
     ),
     (
         "CREATE TABLE read_dates (id INT PRIMARY KEY, s VARCHAR(30));
@@ -52,7 +52,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         "CREATE TABLE quotients (id INT PRIMARY KEY, g DECIMAL(20, 4) AS (id / 7) STORED UNIQUE);
         CREATE TABLE of_quotients (g DECIMAL(20, 4), FOREIGN KEY (g) REFERENCES quotients (g) ON DELETE CASCADE);
         INSERT INTO quotients (id) VALUES (7);\nALTER TABLE quotients FORCE, ALGORITHM = COPY",
-        Stop("a cascading foreign key uses them"),
+        Copied,
     ),
     (
         "CREATE TABLE doubled (id INT PRIMARY KEY, n INT, g INT AS (id * 2) STORED);
@@ -92,7 +92,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "CREATE TABLE spelled (e ENUM('a'), v CHAR(1) AS (CONCAT(e)), s CHAR(1) AS (v) STORED);
         INSERT INTO spelled (e) VALUES ('a');\nALTER TABLE spelled MODIFY e ENUM('A')",
-        Stop("the new definition of the column e"),
+        Copied,
     ),
     (
         "CREATE TABLE options (a CHAR(1), b CHAR(1)) COLLATE latin1_bin, CHARSET latin1;
@@ -144,12 +144,12 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "CREATE TABLE narrowed (e ENUM('a', 'é')) CHARSET utf8mb4;\nINSERT INTO narrowed VALUES (2);
         SET sql_mode = '';\nALTER TABLE narrowed CONVERT TO CHARACTER SET ascii",
-        Stop("labels that the new character set lacks"),
+        Copied,
     ),
     (
         "CREATE TABLE mistaken (e ENUM('e', 'é')) COLLATE utf8mb4_bin;\nINSERT INTO mistaken VALUES (2);
         SET sql_mode = '';\nALTER TABLE mistaken CONVERT TO CHARACTER SET latin1",
-        Stop("labels that are not ASCII"),
+        Copied,
     ),
     (
         "CREATE TABLE elder (id INT PRIMARY KEY, n INT);\nINSERT INTO elder VALUES (1, 0), (2, 0), (3, 0);
@@ -202,7 +202,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "SET auto_increment_offset = 4;
         ALTER TABLE owner ADD n INT AUTO_INCREMENT UNIQUE, AUTO_INCREMENT = 10",
-        Stop("numbering existing rows with gaps"),
+        Copied,
     ),
     (
         "CREATE TABLE online (id INT PRIMARY KEY, a INT DEFAULT 7, t TEXT);
@@ -236,7 +236,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     ),
     (
         "SET time_zone = '-03:00';\nALTER TABLE zoned FORCE, ALGORITHM = COPY",
-        Stop("column day was computed in another time zone"),
+        Copied,
     ),
     (
         "CREATE TABLE clustered (a INT, u INT NOT NULL UNIQUE);
@@ -248,14 +248,14 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         "CREATE TABLE twice (a INT NOT NULL UNIQUE, b INT NOT NULL UNIQUE);
         INSERT INTO twice VALUES (2, 1), (1, 2);\nALTER TABLE twice DROP KEY a, ADD UNIQUE (a);
         ALTER TABLE twice ADD id INT AUTO_INCREMENT PRIMARY KEY",
-        Stop("in an order that no key defines"),
+        Copied,
     ),
     (
         "CREATE TABLE renumbered (id INT AUTO_INCREMENT PRIMARY KEY);
         INSERT INTO renumbered VALUES (), ();
         ALTER TABLE renumbered CHANGE id former INT NOT NULL, DROP PRIMARY KEY,
             ADD id BIGINT AUTO_INCREMENT PRIMARY KEY",
-        Stop("numbering existing rows with gaps"),
+        Copied,
     ),
     (
         "CREATE TABLE named (id INT PRIMARY KEY);\nINSERT INTO named VALUES (1), (2);
@@ -348,7 +348,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "CREATE TABLE unassigned (t TEXT CHARSET gbk);\nINSERT INTO unassigned VALUES (x'aaa1');
         SET sql_mode = '';\nALTER TABLE unassigned MODIFY t TEXT CHARSET utf8mb4",
-        Stop("may convert otherwise"),
+        Copied,
     ),
     (
         "SET binlog_format = STATEMENT;
@@ -364,7 +364,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         "CREATE TABLE keyless (a INT);
         INSERT INTO keyless VALUES (2), (1);
         ALTER TABLE keyless ADD id INT AUTO_INCREMENT PRIMARY KEY",
-        Stop("in an order that no key defines"),
+        Copied,
     ),
     (
         "SET sql_mode = 'ALLOW_INVALID_DATES';
@@ -424,12 +424,12 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "CREATE TABLE old (a INT) ENGINE = MyISAM;
         ALTER TABLE old ADD FOREIGN KEY (a) REFERENCES ledger (id) ON DELETE CASCADE",
-        Stop("whose engine ignores it"),
+        Copied,
     ),
     (
         "SET default_storage_engine = MyISAM;
         CREATE TABLE own (a INT, FOREIGN KEY (a) REFERENCES ledger (id) ON DELETE CASCADE)",
-        Stop("whose engine ignores it"),
+        Copied,
     ),
     (
         "CREATE TABLE thirds (id INT PRIMARY KEY, n INT, f FLOAT);
@@ -440,17 +440,17 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     ),
     (
         "SET div_precision_increment = 12;\nALTER TABLE thirds ADD d DOUBLE AS (n / 3) STORED",
-        Stop("div_precision_increment in the column d"),
+        Copied,
     ),
     (
         "SET default_week_format = 3;\nCREATE TABLE weeks (d DATE, w INT AS (WEEK(d)));
         INSERT INTO weeks (d) VALUES ('2024-12-30')",
-        Stop("a virtual column that is 1 on the source"),
+        Warned,
     ),
     (
         "CREATE TABLE hours (t TEXT);\nINSERT INTO hours VALUES ('10:20 PM');
         SET sql_mode = '';\nALTER TABLE hours MODIFY t TIME",
-        Stop("that the source may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE floats (fits FLOAT, long_one FLOAT, large DOUBLE);
@@ -458,8 +458,8 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         ALTER TABLE floats MODIFY fits FLOAT(6, 2)",
         Same("SELECT fits + 0e0 FROM floats"),
     ),
-    ("ALTER TABLE floats MODIFY long_one FLOAT(6, 2)", Stop("may convert otherwise")),
-    ("ALTER TABLE floats MODIFY large DOUBLE(6, 2)", Stop("may convert otherwise")),
+    ("ALTER TABLE floats MODIFY long_one FLOAT(6, 2)", Copied),
+    ("ALTER TABLE floats MODIFY large DOUBLE(6, 2)", Copied),
     (
         "CREATE TABLE stamps (t TIMESTAMP(3) NULL, d DATE);\nINSERT INTO stamps VALUES ();
         SET sql_mode = '';
@@ -469,7 +469,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     (
         "CREATE TABLE notes (t TEXT CHARSET utf8mb4);\nINSERT INTO notes VALUES (REPEAT('é', 200));
         SET sql_mode = '';\nALTER TABLE notes MODIFY t TINYTEXT CHARSET utf8mb4",
-        Stop("may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE months (d DATE);\nINSERT INTO months VALUES ('2024-05-01');
@@ -479,11 +479,11 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     ),
     (
         "SET lc_time_names = 'de_DE';\nALTER TABLE months ADD m CHAR(9) DEFAULT (MONTHNAME(d))",
-        Stop("lc_time_names in the column m"),
+        Copied,
     ),
-    ("ALTER TABLE months ADD c INT /*U! DEFAULT 5 */", Stop("only Underpin executes")),
+    ("ALTER TABLE months ADD c INT /*U! DEFAULT 5 */", Copied),
     (
         "SET explicit_defaults_for_timestamp = OFF;\nCREATE TABLE implicit (t TIMESTAMP)",
-        Stop("explicit_defaults_for_timestamp"),
+        Copied,
     ),
 ];

@@ -1,6 +1,6 @@
 //! Cases for MariaDB as the source.
 
-use super::Expected::{Same, Stop};
+use super::Expected::{Copied, Same, Stop, Warned};
 use super::{Case, WIDE};
 
 pub(super) const MARIADB: &[Case] = &[
@@ -9,7 +9,7 @@ pub(super) const MARIADB: &[Case] = &[
         CREATE TABLE odd_days (id INT PRIMARY KEY, d DATETIME);
         INSERT INTO odd_days VALUES (1, '2020-02-31'), (2, '0000-00-00');
         SET sql_mode = '', binlog_format = STATEMENT;\nCREATE TABLE odd_copy SELECT * FROM odd_days",
-        Stop("a CREATE TABLE … SELECT that warns"),
+        Copied,
     ),
     (
         "DELETE FROM odd_days WHERE id = 1;
@@ -19,47 +19,47 @@ pub(super) const MARIADB: &[Case] = &[
     ),
     (
         "SET sql_mode = 'NO_ZERO_DATE';\nALTER TABLE odd_days ADD g DATE AS (DATE(d)) STORED",
-        Stop("invalid dates in the column d"),
+        Copied,
     ),
     (
         "SET sql_mode = '';\nALTER TABLE odd_days ADD v INT AS (YEAR(d))",
-        Stop("the virtual column v over a zero or invalid date"),
+        Warned,
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE zero_input (id INT PRIMARY KEY, t DATETIME, v DATE AS (DATE(t)));
         INSERT INTO zero_input (id, t) VALUES (1, 0)",
-        Stop("the virtual column v over a zero or invalid date"),
+        Warned,
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE zeroed_input (id INT PRIMARY KEY, d DATE, v DATE AS (DATE(d)));
         INSERT INTO zeroed_input (id) VALUES (1);
         ALTER TABLE zeroed_input MODIFY d DATE NOT NULL",
-        Stop("the virtual column v over a zero or invalid date"),
+        Warned,
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE zero_text (id INT PRIMARY KEY, s CHAR(20), v INT AS (YEAR(s)));
         INSERT INTO zero_text (id, s) VALUES (1, '0000-00-00T00:00:00Z')",
-        Stop("the virtual column v over a zero or invalid date"),
+        Warned,
     ),
     (
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE day_one (id INT PRIMARY KEY, e DATE, v CHAR(20) AS (LEAST(FROM_DAYS(id), e)));
         INSERT INTO day_one (id, e) VALUES (1, '2021-01-01')",
-        Stop("the virtual column v over a zero or invalid date"),
+        Warned,
     ),
     (
         "SET binlog_format = ROW;
         CREATE TABLE last_second (id INT PRIMARY KEY, t DATETIME(6), n BIGINT AS (t));
         INSERT INTO last_second (id, t) VALUES (1, '2020-01-01 23:59:59.7')",
-        Stop("a virtual column that is 20200101235959 on the source"),
+        Warned,
     ),
     (
         "CREATE TABLE recoded (s SET('', 'a'));\nSET binlog_format = ROW;
         INSERT INTO recoded VALUES (3);\nALTER TABLE recoded MODIFY s SET('', 'a') CHARSET latin1",
-        Stop("may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE tiny (id INT PRIMARY KEY, x DOUBLE, y DOUBLE);
@@ -67,7 +67,7 @@ pub(super) const MARIADB: &[Case] = &[
         ALTER TABLE tiny MODIFY x VARCHAR(40)",
         Same("SELECT x FROM tiny"),
     ),
-    ("ALTER TABLE tiny MODIFY y VARCHAR(40)", Stop("may convert otherwise")),
+    ("ALTER TABLE tiny MODIFY y VARCHAR(40)", Copied),
     (
         "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
         INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
@@ -80,37 +80,36 @@ pub(super) const MARIADB: &[Case] = &[
         ALTER TABLE wordy ADD d BLOB DEFAULT x'', ADD e LONG DEFAULT '', ADD f TEXT DEFAULT N''",
         Same("SELECT a, b, c, d, e, f, text FROM wordy"),
     ),
-    ("SET sql_mode = '';\nALTER TABLE wordy ALTER c SET DEFAULT ''", Stop("with the default in parentheses")),
+    ("SET sql_mode = '';\nALTER TABLE wordy ALTER c SET DEFAULT ''", Copied),
     (
         "CREATE TABLE unset (a INT DEFAULT 0, b INT, c INT DEFAULT 5);
         INSERT INTO unset VALUES (NULL, NULL, NULL);\nSET sql_mode = '';
         ALTER TABLE unset MODIFY a INT NOT NULL, MODIFY b INT NOT NULL DEFAULT 7",
         Same("SELECT * FROM unset"),
     ),
-    ("SET sql_mode = '';\nALTER TABLE unset ADD PRIMARY KEY (c)", Stop("former default for NULL")),
-    ("ALTER TABLE unset ADD z DOUBLE DEFAULT -0e0", Stop("0 for -0")),
-    ("SET sql_mode = 'MAXDB';\nALTER TABLE unset ADD t TIMESTAMP NULL", Stop("MAXDB")),
+    ("SET sql_mode = '';\nALTER TABLE unset ADD PRIMARY KEY (c)", Copied),
+    ("SET sql_mode = 'MAXDB';\nALTER TABLE unset ADD t TIMESTAMP NULL", Copied),
     (
         "CREATE TABLE chained (a INT, v INT AS (a + 1), s INT AS (v * 2) STORED);
         INSERT INTO chained (a) VALUES (1);\nALTER TABLE chained MODIFY v INT AS (a + 2)",
-        Stop("the new definition of the column v"),
+        Copied,
     ),
-    ("CREATE TABLE overruled (a TEXT) COLLATE utf8mb4_bin, CHARSET utf8mb4", Stop("several options")),
+    ("CREATE TABLE overruled (a TEXT) COLLATE utf8mb4_bin, CHARSET utf8mb4", Copied),
     (
         "ALTER TABLE options CHARSET latin1, CONVERT TO CHARACTER SET latin1 COLLATE latin1_bin",
-        Stop("several options"),
+        Copied,
     ),
     (
         "CREATE TABLE wrapped (k INT PRIMARY KEY);\nINSERT INTO wrapped VALUES (1), (2), (3);
         SET sql_mode = '';
         ALTER TABLE wrapped ADD id TINYINT AUTO_INCREMENT UNIQUE, AUTO_INCREMENT = 126",
-        Stop("may overflow their type"),
+        Copied,
     ),
     (
         "SET binlog_format = ROW;\nCREATE TABLE shadowed (k INT);\nCREATE TABLE beside (k INT);
         CREATE TEMPORARY TABLE shadowed (z INT);
         RENAME TABLE shadowed TO shadowed_2, beside TO beside_2",
-        Stop("may have renamed a temporary table"),
+        Copied,
     ),
     (
         "SET binlog_format = STATEMENT;\nCREATE TABLE largest (u BIGINT UNSIGNED);
@@ -139,7 +138,7 @@ pub(super) const MARIADB: &[Case] = &[
         "SET binlog_format = MIXED, sql_mode = '';\nUPDATE everyday SET n = n * 2000000000",
         Stop("Out of range value"),
     ),
-    ("ALTER TABLE everyday ADD v INT DEFAULT x'31'", Stop("MariaDB reads as a string")),
+    ("ALTER TABLE everyday ADD v INT DEFAULT x'31'", Copied),
     (
         "CREATE TABLE mysql.own (a INT);\nSET binlog_format = MIXED;\nINSERT INTO mysql.own VALUES (1);
         TRUNCATE mysql.own;\nDROP TABLE mysql.own",
@@ -148,24 +147,24 @@ pub(super) const MARIADB: &[Case] = &[
     (
         "CREATE TABLE nulls (n INT, KEY (n));\nINSERT INTO nulls VALUES (NULL);
         SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';\nALTER TABLE nulls MODIFY n INT AUTO_INCREMENT",
-        Stop("NO_AUTO_VALUE_ON_ZERO"),
+        Copied,
     ),
     (
         "CREATE TABLE casts (s TEXT CHARSET utf8mb4);\nINSERT INTO casts VALUES ('é');
         SET character_set_connection = latin1;
         ALTER TABLE casts ADD g TEXT AS (HEX(CAST(s AS CHAR))) STORED",
-        Stop("character_set_connection in the column g"),
+        Copied,
     ),
     (
         "SET character_set_connection = latin1;\nALTER TABLE casts ADD d VARCHAR(9) DEFAULT '中'",
-        Stop("character set latin1 cannot hold"),
+        Copied,
     ),
     (
         "CREATE TABLE resorted (k VARCHAR(5)) CHARSET utf8mb4 PARTITION BY RANGE COLUMNS (k)
             (PARTITION a VALUES LESS THAN ('g'), PARTITION z VALUES LESS THAN (MAXVALUE));
         INSERT INTO resorted VALUES ('_');
         ALTER TABLE resorted CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
-        Stop("the wrong partitions"),
+        Copied,
     ),
     (
         "CREATE TABLE first (id INT PRIMARY KEY);
@@ -212,7 +211,7 @@ pub(super) const MARIADB: &[Case] = &[
     (
         "CREATE TABLE touched (t DATETIME DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP);
         ALTER TABLE touched ALTER t SET DEFAULT '2024-01-01'",
-        Stop("may remove its ON UPDATE"),
+        Copied,
     ),
     (
         "CREATE TABLE replaced (id INT PRIMARY KEY, n INT, j JSON);
@@ -259,7 +258,7 @@ pub(super) const MARIADB: &[Case] = &[
         Same("SELECT a, b FROM naming"),
     ),
     ("ALTER TABLE ordered DROP CONSTRAINT Z, MODIFY a INT, FORCE", Stop("may run other cascades")),
-    ("ALTER TABLE indexed ADD t DATETIME(6) DEFAULT (NOW())", Stop("DEFAULT (NOW())")),
+    ("ALTER TABLE indexed ADD t DATETIME(6) DEFAULT (NOW())", Copied),
     (
         "CREATE TABLE digits (s TEXT, n BIGINT);
         INSERT INTO digits VALUES ('1', 1234567890123456788), ('2', 1234567890123456789), ('3', 3);
@@ -294,10 +293,10 @@ pub(super) const MARIADB: &[Case] = &[
         SET binlog_format = STATEMENT;\nUPDATE grade SET n = n + 1 WHERE n > 0",
         Stop("its rows run their cascades"),
     ),
-    ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t))", Stop("MariaDB cuts off")),
+    ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t))", Warned),
     (
         "ALTER TABLE touched ADD v DATETIME AS (t + INTERVAL 1 MICROSECOND)",
-        Stop("MariaDB cuts off"),
+        Warned,
     ),
     (
         "SET GLOBAL log_bin_compress = ON, GLOBAL log_bin_compress_min_len = 10;
@@ -375,37 +374,37 @@ pub(super) const MARIADB: &[Case] = &[
     (
         "CREATE TABLE years (d DATE);\nINSERT INTO years VALUES ('2024-01-31');
         SET sql_mode = '';\nALTER TABLE years MODIFY d YEAR",
-        Stop("that the source may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE ends (d DATETIME(6));\nINSERT INTO ends VALUES ('2024-02-29 23:59:59.9');
         SET sql_mode = 'TIME_ROUND_FRACTIONAL';\nALTER TABLE ends MODIFY d DATE;\nSET sql_mode = ''",
-        Stop("TIME_ROUND_FRACTIONAL"),
+        Copied,
     ),
     (
         "CREATE TABLE numbers (t TIME(6));\nINSERT INTO numbers VALUES ('23:59:59.9');
         SET sql_mode = 'TIME_ROUND_FRACTIONAL';\nALTER TABLE numbers MODIFY t INT;\nSET sql_mode = ''",
-        Stop("TIME_ROUND_FRACTIONAL"),
+        Copied,
     ),
     (
         "CREATE TABLE number_days (id INT);\nINSERT INTO number_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
         ALTER TABLE number_days ADD day DATE DEFAULT 20240229235959.9;\nSET sql_mode = ''",
-        Stop("TIME_ROUND_FRACTIONAL"),
+        Copied,
     ),
     (
         "CREATE TABLE digit_days (id INT);\nINSERT INTO digit_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
         ALTER TABLE digit_days ADD day DATE DEFAULT '20240229235959.9';\nSET sql_mode = ''",
-        Stop("TIME_ROUND_FRACTIONAL"),
+        Copied,
     ),
     (
         "CREATE TABLE dotted_days (id INT);\nINSERT INTO dotted_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
         ALTER TABLE dotted_days ADD day DATE DEFAULT '2024-02-29 23.59.59.9';\nSET sql_mode = ''",
-        Stop("TIME_ROUND_FRACTIONAL"),
+        Copied,
     ),
     (
         "CREATE TABLE scaled_days (id INT);\nINSERT INTO scaled_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
         ALTER TABLE scaled_days ADD day DATE DEFAULT 202402292359599e-1;\nSET sql_mode = ''",
-        Stop("TIME_ROUND_FRACTIONAL"),
+        Copied,
     ),
     (
         "CREATE TABLE plain_days (id INT);\nINSERT INTO plain_days VALUES (1);\nSET sql_mode = 'TIME_ROUND_FRACTIONAL';
@@ -415,19 +414,19 @@ pub(super) const MARIADB: &[Case] = &[
     (
         "CREATE TABLE labels (a INT);\nINSERT INTO labels VALUES (2);
         ALTER TABLE labels MODIFY a ENUM('2', '1')",
-        Stop("that the source may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE documents (j JSON);\nINSERT INTO documents VALUES ('[1.50]');
         ALTER TABLE documents ADD v TEXT AS (JSON_EXTRACT(j, '$[0]'))",
-        Stop("MariaDB's own JSON_EXTRACT()"),
+        Warned,
     ),
     (
         "SET binlog_format = MIXED, sql_mode = '';
         CREATE TABLE derived SELECT LENGTH(a) AS n, CONVERT(a USING utf8mb4) AS t FROM texts",
-        Stop("LENGTH()"),
+        Copied,
     ),
-    ("ALTER TABLE parent ADD u TEXT DEFAULT (UUID())", Stop("values depend on UUID()")),
+    ("ALTER TABLE parent ADD u TEXT DEFAULT (UUID())", Copied),
     (
         "SET binlog_format = MIXED, lc_time_names = 'de_DE';
         INSERT INTO texts (a) VALUES (MONTHNAME('2024-03-01'))",
@@ -466,7 +465,7 @@ pub(super) const MARIADB: &[Case] = &[
         "CREATE TABLE sorted (c VARCHAR(5), e INT AS (c = 'E') STORED) CHARSET latin1;
         INSERT INTO sorted (c) VALUES ('e');
         ALTER TABLE sorted CONVERT TO CHARACTER SET latin1 COLLATE latin1_bin",
-        Stop("the new definition of the column c"),
+        Copied,
     ),
     (
         "SET binlog_format = MIXED, sql_mode = 'SIMULTANEOUS_ASSIGNMENT';
@@ -475,7 +474,7 @@ pub(super) const MARIADB: &[Case] = &[
     ),
     (
         "SET binlog_format = MIXED;\nCREATE TEMPORARY TABLE dates (a INT);\nTRUNCATE dates",
-        Stop("statements about temporary tables"),
+        Copied,
     ),
     (
         "CREATE TRIGGER audit AFTER INSERT ON dates FOR EACH ROW DELETE FROM child;

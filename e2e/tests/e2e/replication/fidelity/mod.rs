@@ -1,13 +1,13 @@
-//! A replica either has its source's rows or stops. The source's own rows are what is expected.
+//! A replica has its source's rows, or says that it may not. The source's own rows are what is expected.
 
 mod any_source;
 mod mariadb;
 mod mysql;
 mod past;
 
-use super::servers::{Client, MySql, PATIENCE, Underpin, output};
+use super::servers::{Client, MySql, PATIENCE, Underpin, output, text};
 use super::{BY_GTID, LEDGER, mariadb_in_zone, wait_for};
-use Expected::{Same, Stop};
+use Expected::{Copied, Same, Stop, Warned};
 use any_source::ANY_SOURCE;
 use mariadb::MARIADB;
 use mysql::MYSQL;
@@ -19,6 +19,10 @@ use underpin_e2e::{place, wait};
 enum Expected {
     /// This query has the same result on both sides.
     Same(&'static str),
+    /// The replica copies tables again, and then has their rows.
+    Copied,
+    /// The replica warns of a virtual column.
+    Warned,
     /// The applier stops with an error that has this text.
     Stop(&'static str),
 }
@@ -43,13 +47,24 @@ fn check(address: SocketAddr, options: &str, cases: [&[Case]; 2]) {
     let mut failures = Vec::new();
     let current = cases.into_iter().flatten().map(|case| (case, false));
     for ((script, expected), is_past) in PAST.iter().map(|case| (case, true)).chain(current) {
+        let logged =
+            || [underpin.copied_tables(), underpin.logged_tables("a virtual column itself")];
+        let [copies, warnings] = logged().map(|it| it.len());
         replica.run(if is_past { "STOP REPLICA" } else { "" });
         Client::connect(address).run(&format!("USE shop;\nSET time_zone = SYSTEM;\n{script}"));
         replica.run(if is_past { "START REPLICA" } else { "" });
         let errors = skip_to_the_end(&mut source, &mut replica);
         let holds = match expected {
             Same(query) => errors.is_empty() && replica.rows(query) == source.rows(query),
-            Stop(text) => errors.iter().any(|error| error.contains(text)),
+            Copied => {
+                let tables = underpin.copied_tables().split_off(copies);
+                let is_same = |table: &String| {
+                    stored_rows(&mut replica, table) == stored_rows(&mut source, table)
+                };
+                errors.is_empty() && !tables.is_empty() && tables.iter().all(is_same)
+            }
+            Warned => errors.is_empty() && logged()[1].len() > warnings,
+            Stop(part) => errors.iter().any(|error| error.contains(part)),
         };
         failures.extend((!holds).then(|| format!("{script}\nstopped with {errors:#?}")));
     }
@@ -63,12 +78,28 @@ fn skip_to_the_end(source: &mut Client, replica: &mut Client) -> Vec<String> {
     wait::until("the replica", PATIENCE, || {
         let status = replica.status();
         if status["Replica_SQL_Running"] == "No" {
-            errors.push(status["Last_SQL_Error"].clone());
-            replica.run("SET GLOBAL sql_replica_skip_counter = 1;\nSTART REPLICA");
+            let error = status["Last_SQL_Error"].clone();
+            match error.strip_prefix("Could not copy ").and_then(|it| it.split_once(" again")) {
+                Some((table, _)) => source.run(&format!("DROP TABLE {table}")),
+                None => replica.run("SET GLOBAL sql_replica_skip_counter = 1"),
+            }
+            replica.run("START REPLICA");
+            errors.push(error);
         }
-        (replica.value(total) == source.value(total)).then_some(())
+        let has_total = replica.value(total) == source.value(total);
+        (has_total && replica.status()["Copying_Tables"].is_empty()).then_some(())
     });
     errors
+}
+
+/// The sorted rows of a table without its virtual columns.
+fn stored_rows(client: &mut Client, table: &str) -> Vec<Vec<Option<Vec<u8>>>> {
+    let columns = client.rows(&format!("SHOW COLUMNS FROM {table}")).into_iter();
+    let stored = columns.filter(|column| !text(&column[5]).contains("VIRTUAL"));
+    let names = Vec::from_iter(stored.map(|column| format!("`{}`", text(&column[0]))));
+    let mut rows = client.rows(&format!("SELECT {} FROM {table}", names.join(", ")));
+    rows.sort();
+    rows
 }
 
 #[test]
@@ -136,30 +167,11 @@ fn deep_a_time_of_the_repeated_hour_is_the_sources_instant_or_stops_the_replica(
         ),
         (
             "SET binlog_format = MIXED;\nCREATE TABLE parsed (s TIMESTAMP NULL) SELECT s FROM autumn",
-            Stop("how CREATE TABLE stores"),
+            Copied,
         ),
     ];
     let maria = mariadb_in_zone("Europe/Berlin");
     check(maria.address, "SOURCE_AUTO_POSITION = 0", [CASES, &[]]);
-}
-
-#[test]
-fn a_virtual_column_over_a_zero_date_stops_a_replica_of_mariadb_after_each_start() {
-    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
-    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
-    source.run(
-        "SET binlog_format = ROW;\nCREATE DATABASE d;\nCREATE TABLE d.t (id INT KEY, d DATE);
-        INSERT INTO d.t VALUES (1, 0);\nALTER TABLE d.t ADD v DATE AS (DATE(d))",
-    );
-    replica.follow(maria.address, "SOURCE_AUTO_POSITION = 0");
-    for _ in 0..2 {
-        wait::until("the stop", PATIENCE, || {
-            let status = replica.status();
-            let is_refused = status["Last_SQL_Error"].contains("over a zero or invalid date");
-            (is_refused && status["Replica_SQL_Running"] == "No").then_some(())
-        });
-        replica.run("STOP REPLICA;\nSTART REPLICA");
-    }
 }
 
 fn import(underpin: &Underpin, source: SocketAddr) {

@@ -1,6 +1,6 @@
 //! Cases for MySQL as the source.
 
-use super::Expected::{Same, Stop};
+use super::Expected::{Copied, Same, Stop, Warned};
 use super::{Case, RECOMPUTED, WIDE};
 
 pub(super) const MYSQL: &[Case] = &[
@@ -10,24 +10,6 @@ pub(super) const MYSQL: &[Case] = &[
         INSERT INTO zero_days (id, n, t) VALUES (1, 1, '0000-00-00');
         SET sql_mode = DEFAULT;\nALTER TABLE zero_days MODIFY n INT NOT NULL",
         Same("SELECT n, t, d FROM zero_days"),
-    ),
-    (
-        "SET old_alter_table = ON, time_zone = '+00:00';\nALTER TABLE local_days COMMENT 'copy'",
-        Stop("column d was computed in another time zone or mode"),
-    ),
-    (
-        "CREATE TABLE widths (id INT, c CHAR(5), n INT AS (LENGTH(c)) STORED) PARTITION BY HASH (id);
-        SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH';\nINSERT INTO widths (c) VALUES ('a');
-        SET sql_mode = DEFAULT, old_alter_table = ON;\nALTER TABLE widths ADD KEY (c)",
-        Stop("column n was computed in another time zone or mode"),
-    ),
-    ("SET old_alter_table = ON;\nOPTIMIZE TABLE widths", Stop("column n was computed")),
-    ("ALTER TABLE widths OPTIMIZE PARTITION p0", Stop("column n was computed")),
-    (
-        "CREATE TABLE sevenths (n INT, g DOUBLE AS (n / 7) STORED);
-        INSERT INTO sevenths (n) VALUES (1);
-        SET old_alter_table = ON, div_precision_increment = 12;\nALTER TABLE sevenths ADD KEY (n)",
-        Stop("div_precision_increment in the column g"),
     ),
     (
         "CREATE TABLE undated (d DATE, s VARCHAR(9), e ENUM('a')) CHARSET utf8mb3;
@@ -44,7 +26,7 @@ pub(super) const MYSQL: &[Case] = &[
     (
         "INSERT INTO whole_seconds VALUES ('2024-10-27 02:59:59.9');
         ALTER TABLE whole_seconds MODIFY t TIMESTAMP NULL",
-        Stop("an hour that the clocks repeat"),
+        Copied,
     ),
     (
         r"CREATE TABLE terminated_texts (j TEXT, s TEXT);
@@ -68,7 +50,7 @@ pub(super) const MYSQL: &[Case] = &[
         ALTER TABLE nights ADD m INT",
         Same("SELECT t FROM nights ORDER BY n"),
     ),
-    ("ALTER TABLE nights MODIFY n BIGINT", Stop("an hour that the clocks repeat")),
+    ("ALTER TABLE nights MODIFY n BIGINT", Copied),
     (
         "CREATE TABLE iso (j JSON, at DATETIME AS (JSON_VALUE(j, '$' RETURNING DATETIME)) VIRTUAL);
         INSERT INTO iso (j) VALUES ('\"2021-07-01T12:00:00\"')",
@@ -79,7 +61,7 @@ pub(super) const MYSQL: &[Case] = &[
         CREATE TABLE owned (id INT, bits TEXT AS (BIN(id)),
             FOREIGN KEY (id) REFERENCES owners (id) ON UPDATE CASCADE);
         INSERT INTO owned (id) VALUES (1);\nUPDATE owners SET id = 2",
-        Stop("a cascade that changes a virtual column"),
+        Warned,
     ),
     (
         "CREATE TABLE shelves (id INT PRIMARY KEY);\nINSERT INTO shelves VALUES (1);
@@ -98,7 +80,7 @@ pub(super) const MYSQL: &[Case] = &[
     (
         "CREATE TABLE dated (t TIME);\nINSERT INTO dated VALUES ('10:00');
         ALTER TABLE dated MODIFY t DATE",
-        Stop("that the source may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE relabeled (e ENUM('a', 'é')) CHARSET latin1;
@@ -109,24 +91,17 @@ pub(super) const MYSQL: &[Case] = &[
     (
         "CREATE TABLE late (at DATETIME(6), t TIME(6) AS (TIME(at)) VIRTUAL);
         INSERT INTO late (at) VALUES ('2021-01-31 23:59:59.999999')",
-        Stop("the server's own TIME()"),
+        Warned,
     ),
     (
         "CREATE TABLE eve (at DATETIME(6), d DATE AS (DATE(NULLIF(at, '1970-01-01'))) VIRTUAL);
         INSERT INTO eve (at) VALUES ('2024-02-29 23:59:59.7')",
-        Stop("the server's own NULLIF()"),
-    ),
-    (
-        "CREATE TABLE dawns (n INT, t TIMESTAMP NULL);
-        INSERT INTO dawns VALUES (1, '2021-10-31 00:30:00+00:00'), (2, '2021-10-31 01:30:00+00:00');
-        SET old_alter_table = ON;\nALTER TABLE dawns ADD KEY (n);\nSET old_alter_table = OFF;
-        INSERT INTO dawns VALUES (3, '2021-10-31 00:30:00+00:00'), (4, '2021-10-31 01:30:00+00:00')",
-        Stop("an hour that the clocks repeat"),
+        Warned,
     ),
     (
         "CREATE TABLE due (a DECIMAL(9, 2), b DECIMAL(9, 2), g JSON AS (JSON_ARRAY(a - b)) VIRTUAL);
         INSERT INTO due (a, b) VALUES (19.99, 19.99)",
-        Stop("the server's own JSON_ARRAY()"),
+        Warned,
     ),
     (
         "CREATE TABLE tiny (id INT PRIMARY KEY, x DOUBLE);\nINSERT INTO tiny VALUES (1, 1 / 3e6);
@@ -156,12 +131,12 @@ pub(super) const MYSQL: &[Case] = &[
         "CREATE TABLE chosen (id INT PRIMARY KEY, x FLOAT);\nINSERT INTO chosen VALUES (1, 0.1);
         ALTER TABLE chosen ADD v TEXT AS (CONCAT(GREATEST(x, x))) VIRTUAL,
             ADD g CHAR(32) AS (MD5(v)) STORED",
-        Stop("the server's own GREATEST() for (FLOAT, FLOAT) in the column v"),
+        Copied,
     ),
     (
         "SET sql_mode = '';\nCREATE TABLE stub (a VARCHAR(3), g VARCHAR(2) AS (a) STORED);
         INSERT INTO stub (a) VALUES ('abc');\nALTER TABLE stub MODIFY g VARCHAR(9) AS (a) STORED",
-        Stop("the new definition of the column g"),
+        Copied,
     ),
     (
         "SET sql_mode = '';\nCREATE TABLE cut (a CHAR(3), g VARCHAR(2) AS (a) STORED) CHARSET utf8mb4;
@@ -172,7 +147,7 @@ pub(super) const MYSQL: &[Case] = &[
         "CREATE TABLE padded (c CHAR(5), n INT AS (LENGTH(c)) STORED);
         SET sql_mode = 'PAD_CHAR_TO_FULL_LENGTH';\nINSERT INTO padded (c) VALUES ('a');
         SET sql_mode = DEFAULT;\nALTER TABLE padded ADD KEY (c), ALGORITHM = COPY",
-        Stop("column n was computed in another time zone or mode"),
+        Copied,
     ),
     (
         "ALTER TABLE options CHARSET utf8mb4, CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
@@ -186,7 +161,6 @@ pub(super) const MYSQL: &[Case] = &[
         INSERT INTO ranges VALUES (1), (2), (3);\nALTER TABLE ranges DROP PARTITION a",
         Same("SELECT * FROM ranges ORDER BY id"),
     ),
-    ("SET old_alter_table = ON;\nALTER TABLE ranges DROP PARTITION b", Stop("old_alter_table")),
     (
         "CREATE TABLE varying_key (id VARCHAR(9) PRIMARY KEY) COLLATE utf8mb4_0900_ai_ci;
         CREATE TABLE padded_key (a CHAR(5), FOREIGN KEY (a) REFERENCES varying_key (id)
@@ -198,13 +172,13 @@ pub(super) const MYSQL: &[Case] = &[
     (
         "CREATE TABLE spaces (a CHAR(3)) CHARSET latin1;\nINSERT INTO spaces VALUES ('a');
         ALTER TABLE spaces CONVERT TO CHARACTER SET binary",
-        Stop("may convert otherwise"),
+        Copied,
     ),
     (
         "CREATE TABLE optimized (s TEXT, t TIMESTAMP, d DATE AS (DATE(t)) STORED, FULLTEXT (s));
         SET time_zone = '+08:00';\nINSERT INTO optimized (t) VALUES ('2024-01-02 03:00:00');
         SET time_zone = '+00:00';\nOPTIMIZE TABLE optimized",
-        Stop("computed in another time zone"),
+        Copied,
     ),
     (
         "SET default_storage_engine = BLACKHOLE;\nCREATE TABLE hole (a INT);

@@ -1,7 +1,7 @@
 //! Cases that have run to their end when the replica receives them, so the source cannot be asked.
 
 use super::Case;
-use super::Expected::{Same, Stop};
+use super::Expected::{Copied, Same, Stop};
 
 pub(super) const PAST: &[Case] = &[
     (
@@ -14,7 +14,7 @@ pub(super) const PAST: &[Case] = &[
         "CREATE TABLE frozen (n INT);\nINSERT INTO frozen VALUES (5);
         ALTER TABLE frozen ADD g TEXT AS (BIN(n)) STORED;
         ALTER TABLE frozen MODIFY g TEXT, ADD h INT AS (n + 1)",
-        Stop("a later statement has renamed or used them"),
+        Copied,
     ),
     // The DELETE is a statement event in the middle of a large transaction.
     (
@@ -23,7 +23,7 @@ pub(super) const PAST: &[Case] = &[
         SET binlog_format = MIXED;\nBEGIN;\nINSERT INTO ballast VALUES (REPEAT(UUID(), 20000));
         DELETE FROM thinned WHERE g = '101';
         INSERT INTO ballast VALUES (REPEAT(UUID(), 20000)), (REPEAT(UUID(), 20000));\nCOMMIT",
-        Stop("a later statement has renamed or used them"),
+        Copied,
     ),
     (
         "CREATE TABLE top (id INT PRIMARY KEY);\nINSERT INTO top VALUES (1), (2), (3), (4);
@@ -42,13 +42,13 @@ pub(super) const PAST: &[Case] = &[
         "SET default_storage_engine = MyISAM;
         CREATE TABLE converted (a INT, FOREIGN KEY (a) REFERENCES top (id) ON DELETE CASCADE);
         ALTER TABLE converted ENGINE = InnoDB",
-        Stop("whose engine ignores it"),
+        Copied,
     ),
     (
         "SET default_storage_engine = MyISAM;
         CREATE TABLE unordered (u INT NOT NULL UNIQUE);\nINSERT INTO unordered VALUES (2), (1);
         ALTER TABLE unordered ADD id INT AUTO_INCREMENT PRIMARY KEY;
         ALTER TABLE unordered ENGINE = InnoDB",
-        Stop("in an order that no key defines"),
+        Copied,
     ),
 ];

@@ -1,0 +1,24 @@
+//! Warns of the virtual columns that the source may compute otherwise. No copy can repair those.
+
+use crate::binlog::known;
+use crate::schema::columns::is_hidden;
+use crate::session::Session;
+use replication::replica::warn_of_virtual_column;
+use sql_query::schema::Table;
+use sql_types::Result;
+use std::sync::Arc;
+
+/// A session warns of each column once.
+pub fn warn(session: &mut Session, is_mariadb: bool, table: &Arc<Table>) -> Result<()> {
+    for column in table.columns.iter().filter(|it| it.is_virtual() && !is_hidden(it)) {
+        let expression = column.generated.as_ref().map(|it| it.expression.clone());
+        if !session.replication.judged_virtuals.insert((table.id, column.id, expression)) {
+            continue;
+        }
+        let cx = &crate::binlog::doubts::binding_context();
+        if is_mariadb || known::dependency(table, column, cx)?.is_some() {
+            warn_of_virtual_column(&table.name, &column.name);
+        }
+    }
+    Ok(())
+}
