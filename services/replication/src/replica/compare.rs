@@ -1,14 +1,16 @@
 //! Compares the tables of another server with ours.
 
 use super::connection::Connection;
-use super::copy::{Copier, RowVisitor, Target, texts};
+use super::copy::Copier;
 use super::digest::{Digest, Layout, Suspects};
 use super::filter::Filter;
 use super::hold::Hold;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
 use super::meanings::{self, Doubt};
 use super::state::Config;
-use super::{columns, coverage, definitions, is_transient, plan, snapshot};
+use super::target::{RowVisitor, Target, texts};
+use super::{columns, coverage, definitions, plan, snapshot};
+use crate::is_transient;
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,17 +29,6 @@ pub struct Comparison {
     /// What differs, if anything does.
     pub differences: Option<String>,
     /// Why it may be another or give other results, although nothing was found to differ.
-    pub doubt: Option<String>,
-}
-
-/// What the comparison of a view has found.
-#[derive(Default)]
-pub struct ViewFindings {
-    /// The names of the parts that differ.
-    pub differing: Vec<&'static str>,
-    /// Why its query could not be compared.
-    pub error: Option<String>,
-    /// Why equal queries could look as different as these do.
     pub doubt: Option<String>,
 }
 

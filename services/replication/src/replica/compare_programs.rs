@@ -3,12 +3,13 @@
 //! Servers print one program in different ways, so both texts are parsed and their parts compared.
 //! MySQL rewrites the query of a view, so the [`Target`] compares what the two queries do.
 
-use super::compare::{Comparison, Sides, ViewFindings};
-use super::copy::{Target, texts};
+use super::compare::{Comparison, Sides};
 use super::filter::Filter;
 use super::inventory::{self, answered, path, quote};
 use super::programs::{self, Aspects, Program, Server};
-use super::{columns, coverage, is_transient};
+use super::target::{Target, ViewFindings, texts};
+use super::{columns, coverage};
+use crate::is_transient;
 use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,8 @@
 
 use super::connection::{Connection, Flavor};
 use super::inventory::{Object, answered};
-use super::{Mark, triggers};
+use super::position::Mark;
+use super::triggers;
 use crate::Identity;
 use sql_query::schema::TableName;
 use sql_types::Result;

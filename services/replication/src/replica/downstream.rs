@@ -5,10 +5,12 @@
 
 use super::compare::{Comparison, Sides, begin_snapshot};
 use super::connection::{Connection, Flavor};
-use super::copy::{Target, texts};
 use super::filter::Filter;
+use super::handle::Replica;
 use super::inventory::{self, SETTINGS, TIMEOUT};
-use super::{Replica, Source, coverage, snapshot};
+use super::options::Source;
+use super::target::{Target, texts};
+use super::{coverage, snapshot};
 use crate::{GtidSet, Identity};
 use handle::db::Database;
 use sql_types::{Error, Result};

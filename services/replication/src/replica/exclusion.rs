@@ -1,7 +1,7 @@
 //! Keeps promotions and imports apart from each other, and from the statements that would undo
 //! their steps.
 
-use super::Replica;
+use super::handle::Replica;
 use sql_query::store_error;
 use sql_store::{Mode, NamedLock, Wait};
 use sql_types::{Error, Result};

@@ -7,9 +7,8 @@
 use super::connection::Connection;
 use super::functions::Functions;
 use super::inventory::{IS_USERS, path};
-use super::relay::Relayed;
-use super::subject::{self, Program, Subject};
-use super::triggers::{self, Trigger, Triggers};
+use super::subject::{self, Program, Subject, Trigger};
+use super::triggers::{self, Triggers};
 use super::zone;
 use crate::binlog::event::{self, Event};
 use crate::binlog::query::{Query, Setting};
@@ -240,8 +239,8 @@ impl Facts {
 
     /// The table of a definition whose effect depends on the table's engine: it adds a foreign key,
     /// may number existing rows, or fills a new table, which no later event need write.
-    pub fn needs_engine_of(relayed: &Relayed) -> Option<TableName> {
-        let first = relayed.events.first().filter(|event| event.kind == event::QUERY)?;
+    pub fn needs_engine_of(events: &[Event]) -> Option<TableName> {
+        let first = events.first().filter(|event| event.kind == event::QUERY)?;
         let (query, _) = Query::from_event(first, false).ok()?;
         let has = |keyword: &[u8]| {
             let mut words = query.text.split(|byte| !byte.is_ascii_alphabetic() && *byte != b'_');
@@ -282,8 +281,8 @@ impl Facts {
     }
 
     /// Whether a transaction may have given a table a trigger.
-    pub fn may_change_with(relayed: &Relayed) -> bool {
-        let first = relayed.events.first().filter(|event| event.kind == event::QUERY);
+    pub fn may_change_with(events: &[Event]) -> bool {
+        let first = events.first().filter(|event| event.kind == event::QUERY);
         let Some(Ok((query, _))) = first.map(|it| Query::from_event(it, false)) else {
             return false;
         };

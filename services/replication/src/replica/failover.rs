@@ -4,14 +4,17 @@
 //! So it only starts probes, which are new connections. Any answer of the source, also a refused
 //! login, means that it is alive.
 
+use super::exclusion::Exclusion;
+use super::handle::Replica;
+use super::receiver::HEARTBEAT_MS_MAX;
+use super::session::OpenSession;
 use super::state::Config;
-use super::{Exclusion, OpenSession, Replica, fence, is_transient, login};
+use super::{fence, login};
+use crate::is_transient;
 use sql_types::Result;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The longest heartbeat period of a source that is watched.
-pub const HEARTBEAT_MS_MAX: u64 = 250;
 const PAUSE: Duration = Duration::from_millis(2 * HEARTBEAT_MS_MAX);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -5,11 +5,15 @@
 //! runs until it has succeeded once.
 
 use super::connection::Connection;
+use super::control::Status;
+use super::handle::Replica;
 use super::inventory::answered;
+use super::options::Source;
+use super::session::{OpenSession, Session};
 use super::state::BUCKET;
 use super::unreplicated::Unreplicated;
-use super::{OpenSession, Replica, Session, Source, Status, coverage, database_error, login};
-use crate::{Identity, Uuid};
+use super::{coverage, login};
+use crate::{Identity, Uuid, database_error};
 use handle::db::{self, Database, Write};
 use kit::metrics::Gauge;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 
 use super::connection::{Connection, Flavor};
 use super::filter::lower_case;
-use super::subject::Program;
+use super::subject::{Program, may_write};
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
@@ -87,23 +87,6 @@ impl Functions {
         }
         Ok(())
     }
-}
-
-/// Whether a program's text has a word that may begin a change of rows.
-pub fn may_write(text: &[u8]) -> bool {
-    let text = text.to_ascii_uppercase();
-    let pieces = text.split_inclusive(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
-    let mut previous = &b""[..];
-    pieces.map(<[u8]>::trim_ascii).filter(|piece| !piece.is_empty()).any(|piece| {
-        let follows_or = std::mem::replace(&mut previous, piece) == b"OR";
-        // With a parenthesis, INSERT and REPLACE are functions on strings.
-        let is_call = piece.ends_with(b"(");
-        match piece.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next() {
-            Some(b"UPDATE" | b"DELETE" | b"CALL") => true,
-            Some(b"INSERT" | b"REPLACE") => !is_call && !follows_or,
-            _ => false,
-        }
-    })
 }
 
 #[cfg(test)]

@@ -6,11 +6,13 @@
 
 use super::connection::Connection;
 use super::control::no_source;
+use super::handle::Replica;
 use super::inventory::TIMEOUT;
+use super::position::{Mark, place};
 use super::relay::{Gtid, Relayed};
-use super::state::{Applied, Config, place};
-use super::{Mark, Replica, database_error, snapshot};
-use crate::Identity;
+use super::snapshot;
+use super::state::{Applied, Config};
+use crate::{Identity, database_error};
 use serde::{Deserialize, Serialize};
 use sql_store::Isolation;
 use sql_types::{Error, Result};
@@ -18,6 +20,7 @@ use std::time::Duration;
 
 const LIFETIME_SECONDS: u64 = 20;
 const POLL: Duration = Duration::from_millis(250);
+const REACH_POLL_MAX: Duration = Duration::from_millis(100);
 /// The error when a role of the replica has stopped with an error of its own.
 pub const REPLICA_BROKEN: u16 = 1872;
 
@@ -114,6 +117,40 @@ impl Hold {
             _ => Err(Error::new(1205, "The replica has left the snapshot's position; try again")),
         });
         replaced.await
+    }
+}
+
+impl Replica {
+    /// Waits until all tables have everything before a mark. Returns false if `timeout` passes
+    /// first, or if the source has been forgotten before that.
+    pub async fn reach(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
+        let deadline = self.db.now() + timeout;
+        if !self.reach_position(mark, timeout).await? {
+            return Ok(false);
+        }
+        while self.is_copying().await? {
+            if self.db.now() >= deadline {
+                return Ok(false);
+            }
+            self.db.sleep(REACH_POLL_MAX).await;
+        }
+        Ok(true)
+    }
+
+    /// The same without the tables that are being copied again.
+    pub(super) async fn reach_position(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
+        let began = self.db.now();
+        loop {
+            let Some(config) = self.config().await? else {
+                return Ok(mark.is_reached(&self.applied().await?.coordinates));
+            };
+            let is_reached = mark.is_reached(&self.applied().await?.within(&config).coordinates);
+            let waited = self.db.now() - began;
+            if is_reached || waited >= timeout {
+                return Ok(is_reached);
+            }
+            self.db.sleep((waited / 4).clamp(REACH_POLL_MAX / 50, REACH_POLL_MAX)).await;
+        }
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::connection::Connection;
 use super::filter::Filter;
-use super::{Source, login};
+use super::login;
+use super::options::Source;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Connects to the source and logs in, with `caching_sha2_password` or `mysql_native_password`.
 
-use super::Source;
 use super::connection::{Connection, Flavor, malformed};
+use super::options::Source;
 use crate::binlog::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;

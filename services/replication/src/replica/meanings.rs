@@ -8,12 +8,12 @@
 //! reports their doubts, and the switchover refuses them.
 
 use super::connection::{Connection, Flavor};
-use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{Object, SETTINGS, literal, path};
 use super::plain::{self, Tables};
 use super::plan::{self, Plan};
 use super::programs::{self, Program, Server};
+use super::target::{Target, texts};
 use super::zone;
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_types::{Error, Kind, Result, SqlMode, TimeZone};

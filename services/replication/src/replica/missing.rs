@@ -3,10 +3,11 @@
 //! The rows that programs change are replicated, so the replica goes on without them, and its status
 //! names them. A note is written or removed before the applier's position passes its statement.
 
+use super::handle::Replica;
 use super::state::{self, BUCKET};
 use super::subject::{self, Subject};
-use super::{Replica, database_error};
 use crate::binlog::query::Query;
+use crate::database_error;
 use handle::db::Database;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;

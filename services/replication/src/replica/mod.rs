@@ -70,6 +70,7 @@ mod features;
 mod fence;
 mod filter;
 mod functions;
+mod handle;
 mod hold;
 mod inventory;
 mod literals;
@@ -77,11 +78,13 @@ mod login;
 mod meanings;
 mod missing;
 mod obstacles;
+mod options;
 mod parting;
 mod password;
 mod pieces;
 mod plain;
 mod plan;
+mod position;
 mod probe;
 mod programs;
 mod progress;
@@ -91,6 +94,7 @@ mod recopy;
 mod relay;
 mod renames;
 pub mod replay;
+mod reset;
 mod schema_change;
 mod session;
 mod snapshot;
@@ -101,6 +105,7 @@ mod subject;
 mod supervisor;
 mod switchover;
 mod tail;
+mod target;
 mod triggers;
 mod unreplicated;
 mod upstream;
@@ -108,111 +113,27 @@ mod verifier;
 mod xa;
 mod zone;
 
-pub use compare::{Comparison, ViewFindings};
+pub use compare::Comparison;
 pub use control::{Roles, Status};
-pub use copy::{Copied, Copier, RowVisitor, Target};
+pub use copy::{Copied, Copier};
 pub use downstream::compare_with_replica;
 pub use exclusion::Exclusion;
 pub use fence::{FormerSource, FormerState};
 pub use filter::Filter;
+pub use handle::Replica;
 pub use meanings::is_compared;
 pub use missing::{MissingProgram, program_name, warn_of_index};
 pub use obstacles::Obstacle;
+pub use options::Source;
 pub use parting::Farewell;
 pub use password::SECRETS;
+pub use position::{Coordinates, Mark};
 pub use probe::Probe;
 pub use programs::Aspects;
-pub use recopy::{PendingCopy, warn_of_virtual_column};
-pub use session::{Changes, Claim, ForeignKey, Session};
-pub use state::{BUCKET, Coordinates, Fault, Role, Source};
-pub use triggers::{Trigger, Triggers};
-pub use upstream::{Answer, Mark, Upstream};
-
-use crate::duty::Duty;
-use crate::{database_error, is_transient};
-use futures_util::future::BoxFuture;
-use handle::db::Database;
-use kit::resources::Client;
-use sql_store::Store;
-use sql_types::{Error, Result};
-use std::net::Ipv4Addr;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use tokio::sync::Notify;
-
-/// Opens a session that may do everything, also while the cluster is read-only.
-pub type OpenSession = Box<dyn Fn() -> BoxFuture<'static, Result<Box<dyn Session>>> + Send + Sync>;
-
-/// One node's part in the replica. Any node can control it.
-pub struct Replica {
-    store: Store,
-    db: Database,
-    duty: Duty,
-    /// Counts what the receiver has read from the source.
-    packets: AtomicU64,
-    /// Wakes the applier.
-    received: Notify,
-    /// Wakes the copier of single tables.
-    copy_is_needed: Notify,
-    /// The snapshot of the last copy that the applier has had to wait for.
-    awaited_snapshot: AtomicU64,
-    /// The program and the arguments that fence a former source, if there are any.
-    fence_command: Vec<String>,
-    /// Makes the requests that are charged for what is read from a source's binlog.
-    client: Client,
-    secrets: kit::secrets::Secrets,
-}
-
-impl Replica {
-    /// It sends no request until it is used.
-    pub fn new(context: &kit::Context, store: Store, fence_command: Vec<String>) -> Arc<Replica> {
-        let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
-        let (packets, received, copy_is_needed, awaited_snapshot) = Default::default();
-        let client = context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into());
-        let secrets = context.secrets();
-        Arc::new(Replica {
-            store,
-            db,
-            duty,
-            packets,
-            received,
-            copy_is_needed,
-            awaited_snapshot,
-            fence_command,
-            client,
-            secrets,
-        })
-    }
-
-    /// Lets this node look for a source that a restore may have brought.
-    pub fn wake(&self) {
-        self.duty.wake();
-    }
-
-    /// Lets this node take over the receiver and the applier when they have no node.
-    pub fn supervise(self: &Arc<Self>, context: &kit::Context, open_session: OpenSession) {
-        self.db.spawn(supervisor::Supervisor::new(Arc::clone(self), context, open_session).run());
-    }
-
-    /// Runs background work as a request, so that it can use the memory budget and the compute pool.
-    async fn as_request<T>(&self, work: impl Future<Output = T>) -> T {
-        let request = self.client.unlisted();
-        request.set_user(b"system user");
-        request.scope(Box::pin(work)).await
-    }
-}
-
-/// Lets `?` convert the errors of both layers inside a transaction of the handle.
-struct Failure(Error);
-
-impl From<handle::db::Error> for Failure {
-    fn from(error: handle::db::Error) -> Failure {
-        Failure(database_error(error))
-    }
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        Failure(error)
-    }
-}
+pub use recopy::{ForeignKey, PendingCopy, warn_of_virtual_column};
+pub use session::{Changes, Claim, Session};
+pub use state::{BUCKET, Fault, Role};
+pub use subject::Trigger;
+pub use target::{RowVisitor, Target, ViewFindings};
+pub use triggers::Triggers;
+pub use upstream::{Answer, Upstream};

@@ -1,15 +1,15 @@
 //! Finds what would make an import differ from its source, stop it, or prevent a way back.
 
 use super::connection::{Connection, Flavor};
-use super::copy::{Copier, Target};
-use super::coverage;
+use super::copy::Copier;
 use super::facts::Facts;
 use super::filter::Filter;
 use super::inventory::answered;
 use super::meanings::{self, Doubt};
 use super::plan::Plan;
 use super::progress::Import;
-use super::{features, fence, stale, triggers};
+use super::target::Target;
+use super::{coverage, features, fence, stale, triggers};
 use crate::{GtidSet, Identity};
 use sql_query::schema::TableName;
 use sql_types::Result;

@@ -8,8 +8,11 @@
 
 use super::connection::Connection;
 use super::control::no_source;
+use super::handle::Replica;
+use super::options::Source;
+use super::position::Mark;
 use super::state::Config;
-use super::{Mark, Replica, Source, coverage, login};
+use super::{coverage, login};
 use crate::Identity;
 use sql_types::{Error, Result};
 use std::time::Duration;

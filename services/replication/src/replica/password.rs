@@ -1,8 +1,9 @@
 //! Keeps the password of a source sealed wherever it is stored.
 
 use super::fence::{self, FormerSource};
+use super::handle::Replica;
+use super::options::Source;
 use super::state::{BUCKET, CONFIG, Config};
-use super::{Replica, Source};
 use bytes::Bytes;
 use kit::secrets::Row;
 use serde::Serialize;

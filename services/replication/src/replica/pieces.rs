@@ -7,12 +7,13 @@
 //! A transaction may be received several times, so each *attempt* has keys of its own. A new attempt
 //! takes the next number and deletes the pieces of lower ones, and only the last can add the segment.
 
+use super::handle::Failure;
 use super::relay;
 use super::state::{BUCKET, Received};
-use super::{Failure, database_error};
 use crate::binlog::Decoded;
 use crate::binlog::event::Event;
 use crate::binlog::table::damaged;
+use crate::database_error;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use handle::db::{Database, Range};

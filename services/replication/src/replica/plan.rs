@@ -2,10 +2,10 @@
 
 use super::columns::{self, Column};
 use super::connection::{Connection, Flavor};
-use super::copy::Target;
 use super::filter::Filter;
 use super::inventory::{self, Object, SETTINGS, answered, path, quote};
 use super::programs::{self, Program};
+use super::target::Target;
 use super::{dialect, features};
 use sql_query::schema::TableName;
 use sql_types::{Collation, Error, Result, SqlMode};

@@ -2,9 +2,9 @@
 //!
 //! The source has moved on since the event, so the table may have changed or be gone.
 
-use super::Replica;
 use super::connection::{Connection, Flavor};
 use super::control::no_source;
+use super::handle::Replica;
 use super::inventory;
 use sql_query::schema::TableName;
 use sql_types::Result;

@@ -1,10 +1,10 @@
 //! The source's procedures, functions, triggers and events, which an import copies.
 
 use super::connection::{Connection, Flavor};
-use super::copy::{Target, texts};
 use super::filter::Filter;
 use super::inventory::{IS_USERS, SETTINGS, answered, literal, path, quote};
 use super::missing::MissingProgram;
+use super::target::{Target, texts};
 use super::zone;
 use sql_query::schema::TableName;
 use sql_types::{Collation, Result, SqlMode};

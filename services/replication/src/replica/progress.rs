@@ -2,9 +2,8 @@
 //!
 //! The finished tables are all as of the replica's position.
 
-use super::database_error;
 use super::state::{self, BUCKET};
-use crate::GtidSet;
+use crate::{GtidSet, database_error};
 use handle::db::{Database, Range};
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;

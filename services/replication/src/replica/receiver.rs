@@ -3,14 +3,17 @@
 use super::assembler::{Assembled, Assembler, Piece};
 use super::connection::{Connection, Flavor, is_end, lost};
 use super::facts::{Engine, Facts};
+use super::handle::Replica;
+use super::options::Source;
 use super::pieces::PieceWriter;
+use super::position::Coordinates;
 use super::relay::{self, Gtid, Relayed};
-use super::state::{self, Applied, BUCKET, Config, Coordinates, RECEIVED, Received};
+use super::state::{self, Applied, BUCKET, Config, RECEIVED, Received};
 use super::subject::Subject;
-use super::{Replica, Source, coverage, database_error, failover, login};
+use super::{coverage, login};
 use crate::binlog::compression;
 use crate::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
-use crate::{GtidSet, Identity, Uuid};
+use crate::{GtidSet, Identity, Uuid, database_error};
 use base::codec::Writer;
 use bytes::Bytes;
 use sql_query::store_error;
@@ -19,6 +22,8 @@ use sql_types::{Error, Result};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// The longest heartbeat period of a source that is watched for a failover.
+pub const HEARTBEAT_MS_MAX: u64 = 250;
 const COM_REGISTER_SLAVE: u8 = 0x15;
 const THROUGH_GTID: u16 = 4;
 /// Asks for the statement of each group of row events.
@@ -98,13 +103,13 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             }
             asked_at = replica.db.now();
         }
-        if segment.iter().any(Facts::may_change_with) {
+        if segment.iter().any(|it| Facts::may_change_with(&it.events)) {
             let mut second = login::connect(source, 0).await?;
             let facts = facts.ask_again(&mut second, has_filter).await?;
             second.quit().await;
             replica.report(config.receiver.run, |config| config.facts.update(&facts)).await?;
         }
-        let subjects = segment.iter().filter_map(Subject::of_definition);
+        let subjects = segment.iter().filter_map(|it| Subject::of_definition(&it.events));
         let subjects = Vec::from_iter(subjects.filter(|it| Facts::is_about(it, has_filter)));
         if !subjects.is_empty() {
             let noted = replica.report(config.receiver.run, |config| {
@@ -112,7 +117,8 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             });
             noted.await?;
         }
-        let tables = Vec::from_iter(segment.iter().filter_map(Facts::needs_engine_of));
+        let tables =
+            Vec::from_iter(segment.iter().filter_map(|it| Facts::needs_engine_of(&it.events)));
         if !tables.is_empty() && connection.flavor != Flavor::Underpin {
             let mut second = login::connect(source, 0).await?;
             for table in tables {
@@ -234,8 +240,7 @@ async fn introduce(
     source: &Source,
     identity: &Identity,
 ) -> Result<(u32, Option<Uuid>, bool)> {
-    let limit_ms =
-        if source.auto_promote_seconds > 0 { failover::HEARTBEAT_MS_MAX } else { u64::MAX };
+    let limit_ms = if source.auto_promote_seconds > 0 { HEARTBEAT_MS_MAX } else { u64::MAX };
     let (nanos, own) = (source.heartbeat_ms.min(limit_ms) * 1_000_000, identity.uuid);
     let settings = format!(
         "SET @master_heartbeat_period = {nanos}, @source_heartbeat_period = {nanos}, \

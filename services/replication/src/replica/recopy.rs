@@ -12,13 +12,13 @@
 use super::columns;
 use super::control::no_source;
 use super::filter::Filter;
+use super::handle::Replica;
 use super::inventory::{self, path};
+use super::position::place;
 use super::relay::Relayed;
-use super::session::ForeignKey;
-use super::state::{Applied, Config, RECOPY, place};
-use super::{Replica, database_error};
+use super::state::{Applied, Config, RECOPY};
 use crate::binlog::event::Event;
-use crate::{COPY_PREFIX, Identity};
+use crate::{COPY_PREFIX, Identity, database_error};
 use bytes::Bytes;
 use kit::ClusterVersion;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,20 @@ pub struct PendingCopy {
     /// Whether a skipped statement has named it, and so may have dropped or renamed it. Any other
     /// table that the source lacks may be the cluster's own, and stays.
     pub may_be_dropped: bool,
+}
+
+/// A foreign key between two tables here.
+pub struct ForeignKey {
+    /// The name of its constraint.
+    pub name: String,
+    /// The table that has it.
+    pub child: TableName,
+    /// The table that it refers to.
+    pub parent: TableName,
+    /// The columns that it refers to.
+    pub parent_columns: Vec<String>,
+    /// Whether it has `CASCADE` or `SET NULL`.
+    pub cascades: bool,
 }
 
 /// The snapshot that the copier reads.

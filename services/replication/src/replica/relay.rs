@@ -4,12 +4,14 @@
 //! end of the log has moved past it. The applier deletes it afterwards. Most events of a large
 //! transaction lie outside of its segment, in [pieces].
 
+use super::handle::Failure;
 use super::pieces::{self, Pieces};
-use super::state::{BUCKET, CONFIG, Config, Coordinates, RECEIVED, Received};
-use super::{Failure, database_error};
+use super::position::Coordinates;
+use super::state::{BUCKET, CONFIG, Config, RECEIVED, Received};
 use crate::binlog::event::Event;
 use crate::binlog::table::damaged;
 use crate::binlog::{Decoded, text};
+use crate::database_error;
 use crate::gtid::Uuid;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;

@@ -5,12 +5,14 @@
 //! copy goes on, and the applier stops at the renames that the copy could not look for.
 
 use super::connection::Connection;
-use super::inventory;
+use super::options::Source;
+use super::position::{Coordinates, Mark, place};
 use super::relay::Relayed;
-use super::state::{self, BUCKET, Coordinates, place};
+use super::state::{self, BUCKET};
 use super::subject::{self, Subject};
-use super::{Mark, Source, database_error, tail};
+use super::{inventory, tail};
 use crate::binlog::query::Query;
+use crate::database_error;
 use handle::db::Database;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
@@ -114,7 +116,9 @@ pub async fn check_definition(db: &Database, relayed: &Relayed) -> Result<()> {
 }
 
 fn renamed(relayed: &Relayed) -> Vec<TableName> {
-    let Some(Subject::Tables(tables)) = Subject::of_definition(relayed) else { return Vec::new() };
+    let Some(Subject::Tables(tables)) = Subject::of_definition(&relayed.events) else {
+        return Vec::new();
+    };
     let is_verb = |words: &[String]| match &*words[0].to_uppercase() {
         "RENAME" | "CHANGE" => true,
         "EXCHANGE" => words[1].eq_ignore_ascii_case("PARTITION"),

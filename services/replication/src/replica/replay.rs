@@ -28,7 +28,7 @@ type TakeRow<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Done;
 /// Passes on the saved rows of the store from one key to before another, in order.
 type Scan<'a> = &'a dyn Fn(&[u8], &[u8], TakeRow<'_>) -> Done;
 
-/// Makes the rows of the replica's [bucket](super::BUCKET).
+/// Makes the rows of the replica's [bucket](super::state::BUCKET).
 #[derive(Default)]
 pub struct Replay {
     segment: u64,

@@ -2,14 +2,16 @@
 
 use super::facts::Facts;
 use super::filter::Filter;
+use super::handle::Replica;
 use super::inventory::path;
+use super::missing;
 use super::recopy::{PendingCopy, Recopy};
 use super::relay::Relayed;
 use super::session::{Claim, Session};
 use super::state::{Applied, Config};
 use super::subject::{self, Subject, Tables};
-use super::{Replica, database_error, is_transient, missing};
 use crate::binlog::query::Query;
+use crate::{database_error, is_transient};
 use sql_query::schema::{TableName, same_name};
 use sql_query::store_error;
 use sql_store::Isolation;

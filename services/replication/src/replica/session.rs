@@ -1,7 +1,8 @@
 //! What the applier needs of the SQL engine, and what it hands to it.
 
-use super::copy::Target;
+use super::recopy::ForeignKey;
 use super::state::Applied;
+use super::target::Target;
 use super::triggers::Triggers;
 use crate::binlog::query::Query;
 use crate::binlog::statement::Statement;
@@ -13,6 +14,9 @@ use sql_store::Transaction;
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// Opens a session that may do everything, also while the cluster is read-only.
+pub type OpenSession = Box<dyn Fn() -> BoxFuture<'static, Result<Box<dyn Session>>> + Send + Sync>;
 
 /// A session that may do everything, also while the cluster is read-only.
 pub trait Session: Send {
@@ -70,20 +74,6 @@ pub trait Session: Send {
 
     /// Turns `read_only` off.
     fn make_writable(&mut self) -> BoxFuture<'_, Result<()>>;
-}
-
-/// A foreign key between two tables here.
-pub struct ForeignKey {
-    /// The name of its constraint.
-    pub name: String,
-    /// The table that has it.
-    pub child: TableName,
-    /// The table that it refers to.
-    pub parent: TableName,
-    /// The columns that it refers to.
-    pub parent_columns: Vec<String>,
-    /// Whether it has `CASCADE` or `SET NULL`.
-    pub cascades: bool,
 }
 
 /// The rows of one event.

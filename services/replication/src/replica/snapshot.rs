@@ -8,7 +8,8 @@
 //! the lock is taken only when no query has been running for long.
 
 use super::connection::{Connection, Flavor};
-use super::{Mark, triggers};
+use super::position::Mark;
+use super::triggers;
 use crate::GtidSet;
 use handle::db::Database;
 use sql_types::{Error, Result};

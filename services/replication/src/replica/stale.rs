@@ -5,10 +5,13 @@
 //! gap, so the replica does not start while their tables pass the filter.
 
 use super::connection::Connection;
-use super::copy::{Target, texts};
+use super::handle::Replica;
+use super::inventory;
+use super::options::Source;
 use super::progress::Import;
 use super::state::{self, BUCKET};
-use super::{Replica, Source, database_error, inventory};
+use super::target::{Target, texts};
+use crate::database_error;
 use handle::db::Database;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};

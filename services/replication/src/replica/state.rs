@@ -5,21 +5,19 @@
 //! Changing the source begins a new *epoch*, which discards the relay log and both positions in it
 //! with one write.
 
-use super::database_error;
 use super::facts::Facts;
 use super::filter::Filter;
 use super::hold::Hold;
-use crate::{GtidSet, Uuid};
+use super::options::Source;
+use super::position::Coordinates;
+use crate::{Uuid, database_error};
 use bytes::Bytes;
 use handle::db::{Bucket, Database};
-use kit::secrets::Keys;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql_query::schema::Authors;
 use sql_query::store_error;
 use sql_store::{Mode, Transaction, View, Wait};
-use sql_types::{Error, Result};
-use std::collections::BTreeMap;
+use sql_types::Result;
 use std::time::Duration;
 
 /// The bucket of the configuration and the relay log.
@@ -28,55 +26,6 @@ pub const CONFIG: &str = "config";
 pub const RECEIVED: &str = "received";
 const APPLIED: Bytes = Bytes::from_static(b"r/applied");
 pub const RECOPY: Bytes = Bytes::from_static(b"r/recopy");
-
-/// The options of `CHANGE REPLICATION SOURCE TO`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Source {
-    /// Its name or address.
-    pub host: String,
-    /// Its port.
-    pub port: u16,
-    /// A user there that may read the binlog.
-    pub user: String,
-    /// That user's password as it is stored, which may be sealed.
-    pub password: String,
-    /// The keys that open it. They are added when the options are read.
-    #[serde(skip)]
-    pub keys: Keys,
-    /// Whether to ask by GTIDs rather than by file and position.
-    pub auto_position: bool,
-    /// Whether to use TLS.
-    pub ssl: bool,
-    /// A PEM file on every node with the authorities of the source's certificate.
-    pub ssl_ca: String,
-    /// Whether the password may be encrypted with a key that the source sends.
-    pub get_public_key: bool,
-    /// The longest pause between attempts to connect.
-    pub connect_retry_seconds: u64,
-    /// How often an idle source is to send a heartbeat.
-    pub heartbeat_ms: u64,
-    /// How long the source may be unreachable before the replica is promoted, or 0 for ever.
-    pub auto_promote_seconds: u64,
-    /// Which of its tables are replicated.
-    pub filter: Filter,
-    /// Who has chosen it. They count as the authors of all that comes from it.
-    #[serde(skip_serializing_if = "Authors::is_empty")]
-    pub authors: Authors,
-}
-
-/// A place in the source's binlog.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coordinates {
-    /// The file, or an empty text for the first one.
-    pub file: String,
-    /// The position in it.
-    pub offset: u64,
-    /// The GTIDs of MySQL and Underpin up to here.
-    pub gtids: GtidSet,
-    /// For each of MariaDB's domains, the server id and the number of the last GTID.
-    pub domains: BTreeMap<u32, (u32, u64)>,
-}
 
 /// The state of the receiver or of the applier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,27 +105,6 @@ pub struct Applied {
     pub stops: u64,
 }
 
-impl Default for Source {
-    fn default() -> Source {
-        Source {
-            host: String::new(),
-            port: 3306,
-            user: String::new(),
-            password: String::new(),
-            keys: Keys::default(),
-            auto_position: false,
-            ssl: false,
-            ssl_ca: String::new(),
-            get_public_key: false,
-            connect_retry_seconds: 60,
-            heartbeat_ms: 10_000,
-            auto_promote_seconds: 0,
-            filter: Filter::default(),
-            authors: Authors::new(),
-        }
-    }
-}
-
 impl Config {
     pub fn filter(&self) -> &Filter {
         self.import_filter.as_ref().unwrap_or(&self.source.filter)
@@ -188,35 +116,6 @@ impl Config {
 
     pub fn is_running(&self) -> bool {
         self.receiver.run.is_some() && self.applier.run.is_some()
-    }
-}
-
-/// A place in a binlog, in a form that sorts. The numbers of files may gain a digit.
-pub fn place(file: &str, offset: u64) -> (usize, &str, u64) {
-    (file.len(), file, offset)
-}
-
-impl Coordinates {
-    /// The GTIDs of both kinds, as one list.
-    pub fn gtids_text(&self) -> String {
-        format!("{},{}", self.gtids, self.domains_text()).trim_matches(',').into()
-    }
-
-    /// MariaDB's GTIDs, as `gtid_slave_pos` shows them.
-    pub fn domains_text(&self) -> String {
-        let each = |(domain, (server, number))| format!("{domain}-{server}-{number}");
-        self.domains.clone().into_iter().map(each).collect::<Vec<_>>().join(",")
-    }
-
-    pub(super) fn parse_domains(text: &str) -> Result<BTreeMap<u32, (u32, u64)>> {
-        let parse = |gtid: &str| {
-            let mut parts = gtid.splitn(3, '-');
-            let (domain, server) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-            Some((domain, (server, parts.next()?.parse().ok()?)))
-        };
-        let gtids = text.split(',').map(str::trim).filter(|gtid| !gtid.is_empty());
-        let malformed = || Error::new(1772, format!("Malformed GTID list '{text:.200}'."));
-        gtids.map(parse).collect::<Option<_>>().ok_or_else(malformed)
     }
 }
 

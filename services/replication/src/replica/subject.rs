@@ -1,11 +1,9 @@
 //! What a statement of the source is about. Only its words are read, because it may have parts
 //! that the parser here does not know.
 
-use super::functions;
-use super::relay::Relayed;
-use super::triggers::Trigger;
-use crate::binlog::event;
+use crate::binlog::event::{self, Event};
 use crate::binlog::query::{Query, unquote};
+use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_query::syntax::{byte_range, tokens, transcode};
 use sql_types::{Charset, Collation};
@@ -74,6 +72,18 @@ pub struct Program {
     pub triggers: Vec<Trigger>,
 }
 
+/// A trigger of the source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trigger {
+    /// Its table.
+    pub table: TableName,
+    /// `INSERT`, `UPDATE` or `DELETE`.
+    pub event: String,
+    /// Its name, which earlier versions have not stored.
+    #[serde(default)]
+    pub name: String,
+}
+
 struct Words<'a> {
     text: &'a [u8],
     all: Vec<Vec<u8>>,
@@ -86,8 +96,8 @@ impl Subject {
     }
 
     /// The subject of a transaction that begins with a definition.
-    pub fn of_definition(relayed: &Relayed) -> Option<Subject> {
-        let first = relayed.events.first().filter(|event| event.kind == event::QUERY)?;
+    pub fn of_definition(events: &[Event]) -> Option<Subject> {
+        let first = events.first().filter(|event| event.kind == event::QUERY)?;
         let (query, _) = Query::from_event(first, false).ok()?;
         // A statement that changes rows may be long.
         let verb = tokens(&query.text, query.mode).next()?.ok()?;
@@ -116,6 +126,23 @@ pub fn optimized_tables(query: &Query) -> Vec<TableName> {
     let first = words.find(0, "TABLE").or(words.find(0, "TABLES"));
     let first = first.filter(|_| words.is(0, "OPTIMIZE"));
     first.and_then(|at| words.list(at + 1, &[","])).unwrap_or_default()
+}
+
+/// Whether a program's text has a word that may begin a change of rows.
+pub fn may_write(text: &[u8]) -> bool {
+    let text = text.to_ascii_uppercase();
+    let pieces = text.split_inclusive(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
+    let mut previous = &b""[..];
+    pieces.map(<[u8]>::trim_ascii).filter(|piece| !piece.is_empty()).any(|piece| {
+        let follows_or = std::mem::replace(&mut previous, piece) == b"OR";
+        // With a parenthesis, INSERT and REPLACE are functions on strings.
+        let is_call = piece.ends_with(b"(");
+        match piece.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next() {
+            Some(b"UPDATE" | b"DELETE" | b"CALL") => true,
+            Some(b"INSERT" | b"REPLACE") => !is_call && !follows_or,
+            _ => false,
+        }
+    })
 }
 
 impl Words<'_> {
@@ -175,7 +202,7 @@ impl Words<'_> {
                 let (name, end) = self.name(start)?;
                 let is_new_trigger = (verb, kind) == ("CREATE", "TRIGGER");
                 let triggers = if is_new_trigger { self.triggers(&name, end)? } else { Vec::new() };
-                let (if_exists, may_write) = (is_conditional, functions::may_write(self.text));
+                let (if_exists, may_write) = (is_conditional, may_write(self.text));
                 let program = Program { verb, kind, name, if_exists, may_write, triggers };
                 return Some(Subject::Program(program));
             }

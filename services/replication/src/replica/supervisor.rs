@@ -5,8 +5,11 @@
 //! the data. But it meets errors that the first has caused, and so it must not report any.
 
 use super::applier::Applier;
+use super::handle::Replica;
+use super::session::OpenSession;
 use super::state::{BUCKET, CONFIG, Config, Fault};
-use super::{OpenSession, Replica, failover, fence, is_transient, receiver, recopier};
+use super::{failover, fence, receiver, recopier};
+use crate::is_transient;
 use futures_util::future::{join, join5, select};
 use kit::metrics::Gauge;
 use sql_types::Error;
@@ -34,6 +37,13 @@ enum Kind {
     Receiver,
     Applier,
     Copier,
+}
+
+impl Replica {
+    /// Lets this node take over the receiver and the applier when they have no node.
+    pub fn supervise(self: &Arc<Self>, context: &kit::Context, open_session: OpenSession) {
+        self.db.spawn(Supervisor::new(Arc::clone(self), context, open_session).run());
+    }
 }
 
 impl Supervisor {

@@ -2,9 +2,12 @@
 
 use super::compare::Comparison;
 use super::connection::Connection;
-use super::copy::{Copier, Target};
+use super::control::Roles;
+use super::copy::Copier;
 use super::meanings::{self, Doubt};
-use super::{Mark, Roles, coverage, fence, hold, inventory};
+use super::position::Mark;
+use super::target::Target;
+use super::{coverage, fence, hold, inventory};
 use crate::Identity;
 use sql_types::{Error, Result};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::assembler::{Assembled, Assembler};
 use super::connection::{Connection, is_end, malformed};
+use super::position::Coordinates;
 use super::relay::Relayed;
-use super::state::Coordinates;
 use crate::source::COM_BINLOG_DUMP;
 use base::codec::Writer;
 use sql_types::Result;

@@ -1,7 +1,7 @@
 //! The source's triggers, whose effects a statement event lacks.
 
 use super::connection::{Connection, Flavor};
-use serde::{Deserialize, Serialize};
+use super::subject::Trigger;
 use sql_query::schema::TableName;
 use sql_types::{Collation, Result};
 use std::time::Duration;
@@ -10,18 +10,6 @@ use std::time::Duration;
 const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
 /// The answer to SHOW GRANTS of a server that checks no privileges.
 const NO_GRANT_TABLES: u16 = 1290;
-
-/// A trigger of the source.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trigger {
-    /// Its table.
-    pub table: TableName,
-    /// `INSERT`, `UPDATE` or `DELETE`.
-    pub event: String,
-    /// Its name, which earlier versions have not stored.
-    #[serde(default)]
-    pub name: String,
-}
 
 /// What is known of the source's triggers.
 #[derive(Clone, Copy, Default)]

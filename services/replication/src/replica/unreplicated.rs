@@ -1,9 +1,9 @@
 //! Finds the transactions that a former source has and this cluster lacks, by reading its binlog.
 
 use super::connection::Connection;
+use super::position::{Coordinates, Mark, place};
 use super::relay::{Gtid, Relayed};
-use super::state::{Coordinates, place};
-use super::{Mark, tail};
+use super::tail;
 use crate::{GtidSet, Identity};
 use serde::{Deserialize, Serialize};
 use sql_types::{Error, Result};

@@ -1,9 +1,9 @@
 //! A connection over which a session of the replica runs statements on the source.
 
 use super::connection::{Connection, Flavor, malformed};
-use super::state::place;
-use super::{Coordinates, Replica, Source, login};
-use crate::GtidSet;
+use super::login;
+use super::options::Source;
+use super::position::Mark;
 use crate::binlog::{ReadExt, text};
 use base::codec::Reader;
 use bytes::Bytes;
@@ -15,7 +15,6 @@ const FOUND_ROWS: u32 = 1 << 1;
 const STATUS_IN_TRANSACTION: u16 = 1;
 /// A statement may wait for locks and then work for long.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3600);
-const POLL_MAX: Duration = Duration::from_millis(100);
 
 /// A session on the source, as the user of `CHANGE REPLICATION SOURCE TO`.
 pub struct Upstream {
@@ -31,15 +30,6 @@ pub enum Answer {
     Done(Outcome, u16),
     /// Rows follow.
     Rows,
-}
-
-/// The end of the source's binlog at some instant.
-#[derive(Clone, Debug)]
-pub struct Mark {
-    pub(super) file: String,
-    pub(super) offset: u64,
-    /// Empty for MariaDB, and for MySQL without GTIDs.
-    pub(super) gtids: GtidSet,
 }
 
 impl Upstream {
@@ -98,69 +88,5 @@ impl Upstream {
     pub async fn mark(&mut self) -> Result<Mark> {
         self.connection.timeout = login::TIMEOUT;
         Mark::read(&mut self.connection).await
-    }
-}
-
-impl Mark {
-    pub(super) async fn read(connection: &mut Connection) -> Result<Mark> {
-        let [file, offset, _, _, gtids] = match connection.is_mariadb() {
-            true => {
-                let [file, offset] = Mark::status(connection).await?;
-                [file, offset, String::new(), String::new(), String::new()]
-            }
-            false => Mark::status(connection).await?,
-        };
-        Ok(Mark { file, offset: offset.parse().unwrap_or(u64::MAX), gtids: gtids.parse()? })
-    }
-
-    /// The first columns of `SHOW BINARY LOG STATUS`.
-    pub(super) async fn status<const N: usize>(connection: &mut Connection) -> Result<[String; N]> {
-        if !connection.is_mariadb() {
-            match connection.first_row("SHOW BINARY LOG STATUS").await {
-                Err(error) if error.code == 1064 => {}
-                result => return result,
-            }
-        }
-        connection.first_row("SHOW MASTER STATUS").await
-    }
-
-    /// Either test is enough: a replica that began at a file's position lacks the earlier GTIDs.
-    pub(super) fn is_reached(&self, applied: &Coordinates) -> bool {
-        (self.gtids != GtidSet::default() && applied.gtids.includes(&self.gtids))
-            || place(&applied.file, applied.offset) >= place(&self.file, self.offset)
-    }
-}
-
-impl Replica {
-    /// Waits until all tables have everything before a mark. Returns false if `timeout` passes
-    /// first, or if the source has been forgotten before that.
-    pub async fn reach(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
-        let deadline = self.db.now() + timeout;
-        if !self.reach_position(mark, timeout).await? {
-            return Ok(false);
-        }
-        while self.is_copying().await? {
-            if self.db.now() >= deadline {
-                return Ok(false);
-            }
-            self.db.sleep(POLL_MAX).await;
-        }
-        Ok(true)
-    }
-
-    /// The same without the tables that are being copied again.
-    pub(super) async fn reach_position(&self, mark: &Mark, timeout: Duration) -> Result<bool> {
-        let began = self.db.now();
-        loop {
-            let Some(config) = self.config().await? else {
-                return Ok(mark.is_reached(&self.applied().await?.coordinates));
-            };
-            let is_reached = mark.is_reached(&self.applied().await?.within(&config).coordinates);
-            let waited = self.db.now() - began;
-            if is_reached || waited >= timeout {
-                return Ok(is_reached);
-            }
-            self.db.sleep((waited / 4).clamp(POLL_MAX / 50, POLL_MAX)).await;
-        }
     }
 }

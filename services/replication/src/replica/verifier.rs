@@ -5,10 +5,12 @@
 //! source is asked. Its answer counts only if no later statement of its binlog changes the table.
 
 use super::control::no_source;
+use super::handle::Replica;
+use super::position::{Mark, place};
 use super::relay::{self, Relayed};
-use super::state::{self, RECEIVED, Received, place};
+use super::state::{self, RECEIVED, Received};
 use super::subject::Subject;
-use super::{Mark, Replica, columns, inventory, login};
+use super::{columns, inventory, login};
 use crate::binlog::metadata::Mismatches;
 use sql_query::schema::{Table, TableName};
 use sql_types::{Error, Result};
@@ -161,7 +163,8 @@ pub async fn has_definition(
         segment = segment.max(replica.applied().await?.within(&config).segment);
         let received: Option<Received> = state::read(&replica.db, RECEIVED).await?;
         let segments = relay::read(&replica.db, config.epoch, segment, SEGMENTS_AT_ONCE).await?;
-        let subjects = segments.iter().flatten().filter(is_later).map(Subject::of_definition);
+        let subjects =
+            segments.iter().flatten().filter(is_later).map(|it| Subject::of_definition(&it.events));
         if subjects.flatten().any(|subject| is_such(&subject)) {
             return Ok(true);
         }

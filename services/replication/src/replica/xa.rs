@@ -6,7 +6,8 @@
 //! statement that reads rows cannot be repeated at the commit. Neither can a cascade, if a session
 //! has meanwhile written child rows without checking foreign keys.
 
-use super::{Replica, subject};
+use super::handle::Replica;
+use super::subject;
 use crate::binlog::event::{self, Event, Splitter};
 use crate::binlog::query::Query;
 use crate::binlog::table::damaged;
