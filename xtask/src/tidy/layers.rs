@@ -11,7 +11,7 @@ struct Layered {
     layers: &'static [&'static str],
 }
 
-const FOLDERS: [Layered; 4] = [
+const FOLDERS: [Layered; 6] = [
     Layered {
         root: "crates/state/src/",
         prefix: "crate::",
@@ -84,6 +84,29 @@ const FOLDERS: [Layered; 4] = [
             "snapshot",
             "store",
             "open",
+        ],
+    },
+    Layered {
+        root: "services/replication/src/",
+        prefix: "crate::",
+        layers: &["gtid", "binlog", "identity", "duty", "source", "changefeed", "replica"],
+    },
+    Layered {
+        root: "services/replication/src/replica/",
+        prefix: "crate::replica::",
+        layers: &[
+            "sql_text",
+            "client",
+            "store",
+            "receive",
+            "import",
+            "apply",
+            "check",
+            "failover",
+            "forwarding",
+            "password",
+            "preflight",
+            "supervisor",
         ],
     },
     Layered {

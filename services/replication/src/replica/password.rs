@@ -1,9 +1,9 @@
 //! Keeps the password of a source sealed wherever it is stored.
 
-use super::fence::{self, FormerSource};
-use super::handle::Replica;
-use super::options::Source;
-use super::state::{BUCKET, CONFIG, Config};
+use crate::replica::client::options::Source;
+use crate::replica::failover::fence::{self, FormerSource};
+use crate::replica::store::handle::Replica;
+use crate::replica::store::state::{BUCKET, CONFIG, Config};
 use bytes::Bytes;
 use kit::secrets::Row;
 use serde::Serialize;
@@ -30,7 +30,7 @@ impl Replica {
 }
 
 impl Source {
-    pub(super) fn open_password(&self) -> Result<String> {
+    pub(crate) fn open_password(&self) -> Result<String> {
         let opened = self.keys.open(&self.password, PURPOSE);
         opened.map_err(|why| Error::new(FATAL, format!("Cannot read the source's password: {why}")))
     }

@@ -4,12 +4,14 @@
 //! Both roles check their positions as they write, so a second instance of either can do no harm to
 //! the data. But it meets errors that the first has caused, and so it must not report any.
 
-use super::applier::Applier;
-use super::handle::Replica;
-use super::session::OpenSession;
-use super::state::{BUCKET, CONFIG, Config, Fault};
-use super::{failover, fence, receiver, recopier};
 use crate::is_transient;
+use crate::replica::apply::applier::Applier;
+use crate::replica::apply::recopier;
+use crate::replica::apply::session::OpenSession;
+use crate::replica::failover::{automatic, fence};
+use crate::replica::receive::receiver;
+use crate::replica::store::handle::Replica;
+use crate::replica::store::state::{BUCKET, CONFIG, Config, Fault};
 use futures_util::future::{join, join5, select};
 use kit::metrics::Gauge;
 use sql_types::Error;
@@ -64,7 +66,7 @@ impl Supervisor {
         };
         let roles = || async {
             let _cleared = crate::ClearOnDrop([&self.lag, &self.broken]);
-            let watch = failover::watch(&self.replica, &self.open_session);
+            let watch = automatic::watch(&self.replica, &self.open_session);
             let fence = fence::watch(&self.replica, &self.open_session, &self.former);
             join5(
                 self.keep(Kind::Receiver),

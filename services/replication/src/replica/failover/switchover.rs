@@ -1,0 +1,207 @@
+//! The steps of a planned switchover that come before the promotion.
+
+use super::fence;
+use crate::Identity;
+use crate::replica::check::compare::Comparison;
+use crate::replica::client::connection::Connection;
+use crate::replica::client::position::Mark;
+use crate::replica::client::{catalog, coverage};
+use crate::replica::import::copy::Copier;
+use crate::replica::import::semantics::{self, Doubt};
+use crate::replica::import::target::Target;
+use crate::replica::store::control::Roles;
+use crate::replica::store::hold;
+use sql_types::{Error, Result};
+use std::time::Duration;
+
+/// InnoDB refreshes `innodb_trx` only if nobody has read it for 100 ms.
+const POLL: Duration = Duration::from_millis(150);
+/// How long the source's transactions get to end.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+impl Copier<'_> {
+    /// Compares the tables, makes the source read-only, and applies its last transaction. If that
+    /// fails, the source takes writes as before. Returns the names of what is uncertain.
+    pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
+        if !self.replica.config().await?.is_some_and(|config| config.is_running()) {
+            return Err(Error::new(
+                1872,
+                "A switchover needs a running replica; run START REPLICA",
+            ));
+        } else if self.source.filter.is_selective() {
+            return Err(Error::unsupported(
+                "a switchover with a filter, since it makes the whole source read-only; stop the \
+                 writers of these tables, COMPARE WITH REPLICATION SOURCE and PROMOTE REPLICA",
+            ));
+        }
+        // These show before the long comparison.
+        self.replica.check_not_copying().await?;
+        self.check_source().await?;
+        self.unfinished_transaction().await?;
+        let generation = target.catalog_generation().await?;
+        let (uncertain, comparisons): (Vec<_>, Vec<_>) =
+            self.compare(target).await?.into_iter().partition(|it| it.result() == "uncertain");
+        let mut different = comparisons.iter().filter(|it| it.result() != "same");
+        if let Some(first) = different.next() {
+            let what = first.differences.as_deref().unwrap_or(first.result());
+            let message = format!(
+                "Nothing was changed, because {} tables, views or programs are not the same. {}: \
+                 {what:.300}",
+                1 + different.count(),
+                first.table
+            );
+            return Err(Error::new(1032, message));
+        }
+        let doubt = |it: Comparison| Doubt { name: it.table, why: it.doubt.unwrap_or_default() };
+        let mut uncertain = Vec::from_iter(uncertain.into_iter().map(doubt));
+        let mut of_clients = semantics::of_clients(&mut self.connection, target).await?;
+        of_clients.retain(|new| !uncertain.iter().any(|it| it.name == new.name));
+        uncertain.append(&mut of_clients);
+        if !self.accepts_uncertain {
+            semantics::refuse(&uncertain, semantics::Step::Switchover)?;
+        }
+        target.report("making the source read-only".into());
+        let was_writable = self.connection.first_row("SELECT @@global.read_only").await? == ["0"];
+        match self.apply_the_rest(target, generation).await {
+            Ok(()) => Ok(uncertain.into_iter().map(|it| it.name).collect()),
+            Err(error) => Err(self.undo(error, was_writable).await),
+        }
+    }
+
+    /// Fails if making the source read-only is impossible, or would not stop its changes.
+    async fn check_source(&mut self) -> Result<()> {
+        let (connection, own) = (&mut self.connection, Identity::load(&self.replica.store).await?);
+        if coverage::follows_another(connection, &own).await? {
+            let message = format!("Nothing was changed, because {}", coverage::FOLLOWS_ANOTHER);
+            return Err(Error::new(1872, message));
+        } else if !fence::is_read_only(connection).await?
+            && let Some(privilege) = fence::missing_privilege(connection).await?
+        {
+            let message = format!("The source cannot be made read-only; grant {privilege} there");
+            return Err(Error::new(1227, message));
+        }
+        Ok(())
+    }
+
+    /// Lets both sides go on as before. Returns the error, with what could not be undone.
+    async fn undo(&mut self, error: Error, was_writable: bool) -> Error {
+        // A node that has lost its exclusion must not open the source of a promoted cluster.
+        if matches!(self.replica.config().await, Ok(None)) {
+            return error;
+        }
+        let mut message = error.message.clone();
+        // The switchover's connection may be what has failed.
+        let release = async {
+            let mut connection = catalog::connect(&self.source).await?;
+            connection.query("SET GLOBAL read_only = OFF").await?;
+            connection.quit().await;
+            Ok::<_, Error>(())
+        };
+        if was_writable && let Err(why) = release.await {
+            message += &format!(
+                ". The source may still be read-only ({}); run SET GLOBAL read_only = OFF there",
+                why.message
+            );
+        }
+        if self.replica.mark_parting(false).await.is_err() {
+            message += ". Run START REPLICA, so that writes are forwarded again";
+        }
+        Error::new(error.code, message)
+    }
+
+    /// `generation` is that of the catalog before the comparison.
+    async fn apply_the_rest(&mut self, target: &mut dyn Target, generation: u64) -> Result<()> {
+        // On MariaDB, `read_only` does not stop the user as which writes are forwarded.
+        self.replica.mark_parting(true).await?;
+        fence::make_read_only(&mut self.connection).await?;
+        // A read-only MySQL still prepares and commits an XA transaction that has written before.
+        let (db, began) = (&self.replica.db, self.replica.db.now());
+        loop {
+            db.sleep(POLL).await;
+            let Some(what) = self.unfinished_transaction().await? else { break };
+            if db.now() > began + PATIENCE {
+                return Err(Error::new(1399, format!("The source has {what}; end it first")));
+            }
+        }
+        let mut last = Mark::read(&mut self.connection).await?;
+        // Statements that were under way may have committed during the first wait.
+        for _ in 0..2 {
+            hold::catch_up(self.replica, &last, None).await?;
+            if !self.has_moved(&mut last).await? {
+                // A definition may have arrived since it was compared.
+                if !self.accepts_uncertain && target.catalog_generation().await? != generation {
+                    let (connection, filter) = (&mut self.connection, &self.source.filter);
+                    let doubts = semantics::of_source(connection, target, filter).await?;
+                    semantics::refuse(&doubts, semantics::Step::Switchover)?;
+                }
+                return self.drain_at(last).await;
+            }
+        }
+        Err(still_written())
+    }
+
+    /// Stops the replica, unless the source turns out to have gone on.
+    async fn drain_at(&mut self, mut last: Mark) -> Result<()> {
+        self.check_source().await?;
+        self.replica.drain().await?;
+        let error = match self.has_moved(&mut last).await {
+            Ok(false) => return self.replica.forget_prepared().await,
+            Ok(true) => still_written(),
+            Err(error) => error,
+        };
+        self.replica.start(Roles::BOTH).await.and(Err(error))
+    }
+
+    /// Brings a mark to the end of the source's binlog, and returns whether that has changed it.
+    async fn has_moved(&mut self, mark: &mut Mark) -> Result<bool> {
+        let old = std::mem::replace(mark, Mark::read(&mut self.connection).await?);
+        Ok((&old.file, old.offset) != (&mark.file, mark.offset))
+    }
+
+    /// What the source may still commit when it is read-only.
+    async fn unfinished_transaction(&mut self) -> Result<Option<&'static str>> {
+        let explain = |error: Error| {
+            let message = format!(
+                "The source does not show its transactions; on MySQL, grant PROCESS and \
+                 XA_RECOVER_ADMIN to the user. {}",
+                error.message
+            );
+            Error::new(error.code, message)
+        };
+        let connection = &mut self.connection;
+        let is_mysql = connection.flavor.is_mysql();
+        // An open transaction may be prepared between the two questions, so it is asked for first.
+        let open = match is_mysql {
+            true => open_writer(connection, self.replica.db.random()).await.map_err(explain)?,
+            false => None,
+        };
+        if !connection.query("XA RECOVER").await.map_err(explain)?.is_empty() {
+            return Ok(Some("a prepared XA transaction"));
+        }
+        Ok(open)
+    }
+}
+
+fn still_written() -> Error {
+    Error::new(
+        1399,
+        "The source is still written although it is read-only; stop the events and the clients \
+         that have an administrator's privileges there",
+    )
+}
+
+/// MySQL's list of transactions is current only if it shows this very query, which has the marker.
+async fn open_writer(connection: &mut Connection, marker: u64) -> Result<Option<&'static str>> {
+    let question = format!(
+        "SELECT trx_rows_modified > 0 FROM information_schema.innodb_trx \
+         WHERE trx_rows_modified > 0 OR trx_query LIKE '%{marker}%'"
+    );
+    connection.query("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
+    let writes = connection.query(&question).await?.concat();
+    connection.query("COMMIT").await?;
+    Ok(if writes.iter().any(|it| it == "1") {
+        Some("an open transaction that has changed rows")
+    } else {
+        writes.is_empty().then_some("a client that reads innodb_trx too often for it to be current")
+    })
+}
