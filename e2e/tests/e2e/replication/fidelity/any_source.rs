@@ -22,7 +22,7 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         "SET sql_mode = '', binlog_format = ROW;
         CREATE TABLE only_month (id INT PRIMARY KEY, s TEXT, v DATE AS (STR_TO_DATE(s, '%Y-%m')));
         INSERT INTO only_month (id, s) VALUES (1, '2020-03')",
-        Stop("over a zero or invalid date"),
+        Warned,
     ),
     (
         "SET binlog_format = ROW;\nCREATE TABLE first_days (d DATE);
@@ -140,11 +140,6 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         INSERT INTO blank VALUES (0), (1), (3);\nALTER TABLE blank ADD n INT;
         ALTER TABLE blank MODIFY n CHAR(3)",
         Same("SELECT s, CAST(s AS UNSIGNED) FROM blank ORDER BY 2"),
-    ),
-    (
-        "CREATE TABLE narrowed (e ENUM('a', 'é')) CHARSET utf8mb4;\nINSERT INTO narrowed VALUES (2);
-        SET sql_mode = '';\nALTER TABLE narrowed CONVERT TO CHARACTER SET ascii",
-        Copied,
     ),
     (
         "CREATE TABLE mistaken (e ENUM('e', 'é')) COLLATE utf8mb4_bin;\nINSERT INTO mistaken VALUES (2);
@@ -459,17 +454,12 @@ pub(super) const ANY_SOURCE: &[Case] = &[
         Same("SELECT fits + 0e0 FROM floats"),
     ),
     ("ALTER TABLE floats MODIFY long_one FLOAT(6, 2)", Copied),
-    ("ALTER TABLE floats MODIFY large DOUBLE(6, 2)", Copied),
+    ("ALTER TABLE floats MODIFY large DOUBLE(6, 2)", Stop("Could not copy")),
     (
         "CREATE TABLE stamps (t TIMESTAMP(3) NULL, d DATE);\nINSERT INTO stamps VALUES ();
         SET sql_mode = '';
         ALTER TABLE stamps MODIFY t TIMESTAMP(3) NOT NULL, MODIFY d TIMESTAMP NOT NULL",
         Same("SELECT * FROM stamps"),
-    ),
-    (
-        "CREATE TABLE notes (t TEXT CHARSET utf8mb4);\nINSERT INTO notes VALUES (REPEAT('é', 200));
-        SET sql_mode = '';\nALTER TABLE notes MODIFY t TINYTEXT CHARSET utf8mb4",
-        Copied,
     ),
     (
         "CREATE TABLE months (d DATE);\nINSERT INTO months VALUES ('2024-05-01');

@@ -213,14 +213,6 @@ impl<'a> Attempt<'a> {
         Ok((txn, stored))
     }
 
-    /// The connection through which a table is read.
-    fn connection_for(&mut self, name: &TableName) -> &mut Connection {
-        match &mut self.locker {
-            Some(locker) if self.unversioned.contains(name) => locker,
-            _ => &mut self.connection,
-        }
-    }
-
     /// The pending tables and views that the source has, and their triggers.
     async fn read_definitions(&mut self) -> Result<(Vec<Item>, Vec<Program>)> {
         let (names, mut items) = (self.pending.names(), Vec::new());
@@ -228,22 +220,21 @@ impl<'a> Attempt<'a> {
             items.extend(self.read_definition(name).await.map_err(|it| within(name, it))?);
         }
         let filter = Filter { tables: names, ..Filter::default() };
-        let mut triggers = programs::list(&mut self.connection, &filter).await.map_err(explain)?;
-        triggers.retain(|it| it.table.is_some());
+        let triggers = programs::triggers(&mut self.connection, &filter).await.map_err(explain)?;
         self.connection.query(snapshot::RELEASE_TABLES).await?;
         Ok((items, triggers))
     }
 
     async fn read_definition(&mut self, name: &TableName) -> Result<Option<Item>> {
         let question = format!("SHOW CREATE TABLE {}", path(name));
-        let text = match self.connection_for(name).first_row(&question).await {
+        let text = match self.connection.first_row(&question).await {
             Err(error) if NO_SUCH_TABLE.contains(&error.code) => return Ok(None),
             shown => shown.map(|[_, text]| text)?,
         };
         let (is_view, has_snapshots) =
             (!text.starts_with("CREATE TABLE"), text.contains("\n) ENGINE=InnoDB"));
         let mut item = Item::new(Object { name: name.clone(), is_view, has_snapshots });
-        item.read(self.connection_for(name), text).await?;
+        item.read(&mut self.connection, text).await?;
         if !is_view {
             item.definition = without_unknown_indexes(&mut *self.target, name, &item.definition);
             item.inspect(&self.connection, &mut *self.target)?;
@@ -328,8 +319,7 @@ impl<'a> Attempt<'a> {
     async fn fill(&mut self, table: &Item, copy: &TableName) -> Result<u64> {
         let name = &table.object.name;
         self.locker.take_if(|_| table.object.has_snapshots);
-        let connection = self.locker.as_mut().unwrap_or(&mut self.connection);
-        let count = copy_rows(connection, table, copy, &mut *self.target).await;
+        let count = copy_rows(&mut self.connection, table, copy, &mut *self.target).await;
         self.check_unchanged(&[name.clone()].into()).await?;
         let count = count?;
         self.connection.query(snapshot::RELEASE_TABLES).await?;

@@ -158,6 +158,8 @@ pub async fn has_definition(
     is_such: impl Fn(&Subject) -> bool,
 ) -> Result<bool> {
     let is_later = |it: &&Relayed| place(&it.file, it.offset) > place(file, offset);
+    // The segment after the one that has the mark, once that has been received.
+    let mut end = None;
     loop {
         let config = replica.config().await?.ok_or_else(no_source)?;
         segment = segment.max(replica.applied().await?.within(&config).segment);
@@ -169,8 +171,9 @@ pub async fn has_definition(
             return Ok(true);
         }
         segment += segments.len() as u64;
-        if received.is_some_and(|it| it.next_segment <= segment && mark.is_reached(&it.coordinates))
-        {
+        let reached = received.filter(|it| mark.is_reached(&it.coordinates));
+        end = end.or(reached.map(|it| it.next_segment));
+        if end.is_some_and(|end| end <= segment) {
             return Ok(false);
         } else if !segments.is_empty() {
             continue;

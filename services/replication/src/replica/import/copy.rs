@@ -405,7 +405,11 @@ pub(crate) async fn copy_rows(
     let start =
         format!("INSERT INTO {} ({}) VALUES ", path(into), Vec::from_iter(names).join(", "));
     let forms = Vec::from_iter(stored.iter().map(|column| Form::of(column)));
-    let query = columns::select(connection, name, stored.iter().copied());
+    let mut query = columns::select(connection, name, stored.iter().copied());
+    if !table.object.has_snapshots {
+        // It must not queue behind the writers that wait for the end of the copy.
+        query = query.replacen("SELECT", "SELECT HIGH_PRIORITY", 1);
+    }
     let (mut statement, mut parameters, mut bytes, mut count) = (Vec::new(), Vec::new(), 0, 0);
     let mut truncations = 0;
     target.report(format!("copying {}: 0 rows", path(name)));

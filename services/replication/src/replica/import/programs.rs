@@ -76,9 +76,7 @@ impl Server<'_> {
 /// `SYSTEM` is UTC here.
 pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Program>> {
     let mut programs = list_on(&mut Server::Other(&mut *connection), filter).await?;
-    for definition in programs.iter_mut().filter_map(|it| it.definition.as_mut().ok()) {
-        definition.mode = own_mode(&definition.mode, connection.flavor);
-    }
+    adopt_modes(&mut programs, connection.flavor);
     let is_local =
         |it: &Program| it.definition.as_ref().is_ok_and(|it| it.zone.as_deref() == Some("SYSTEM"));
     if !programs.iter().any(is_local)
@@ -100,8 +98,30 @@ pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Pr
 }
 
 pub async fn list_on(server: &mut Server<'_>, filter: &Filter) -> Result<Vec<Program>> {
+    list_some(server, filter, &QUESTIONS).await
+}
+
+/// Only the triggers of another server.
+pub async fn triggers(connection: &mut Connection, filter: &Filter) -> Result<Vec<Program>> {
+    let mut triggers =
+        list_some(&mut Server::Other(&mut *connection), filter, &QUESTIONS[1..2]).await?;
+    adopt_modes(&mut triggers, connection.flavor);
+    Ok(triggers)
+}
+
+fn adopt_modes(programs: &mut [Program], flavor: Flavor) {
+    for definition in programs.iter_mut().filter_map(|it| it.definition.as_mut().ok()) {
+        definition.mode = own_mode(&definition.mode, flavor);
+    }
+}
+
+async fn list_some(
+    server: &mut Server<'_>,
+    filter: &Filter,
+    questions: &[(&str, &str)],
+) -> Result<Vec<Program>> {
     let mut programs = Vec::new();
-    for (question, order) in QUESTIONS {
+    for &(question, order) in questions {
         let cells = server.query(&format!("{question} {IS_USERS} ORDER BY {order}")).await?;
         for [kind, database, name, definer, table] in cells.concat().as_chunks().0.iter().cloned() {
             let named = |name| TableName { database: database.clone(), name };
