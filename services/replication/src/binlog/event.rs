@@ -48,8 +48,6 @@ pub const THREAD_SPECIFIC: u16 = 0x04;
 pub const SUPPRESS_USE: u16 = 0x08;
 /// Only in the relay log: the event's transaction has changed no table that has transactions.
 pub const NO_TRANSACTIONS: u16 = 0x8000;
-/// Only in the relay log: the event's transaction has changed tables with and without them.
-pub const MIXED_ENGINES: u16 = 0x4000;
 /// Only in the relay log: the event's statement follows a BEGIN.
 pub const INSIDE_TRANSACTION: u16 = 0x2000;
 /// Only in the relay log: MariaDB has shown the statement of the event's rows, and it is no REPLACE.

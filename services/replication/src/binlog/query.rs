@@ -1,6 +1,6 @@
 //! The event that carries a statement, with the settings of the session that ran it.
 
-use super::event::{Event, MIXED_ENGINES, NO_TRANSACTIONS, QUERY, SUPPRESS_USE, THREAD_SPECIFIC};
+use super::event::{Event, NO_TRANSACTIONS, QUERY, SUPPRESS_USE, THREAD_SPECIFIC};
 use super::{Decoded, ReadExt, WriteExt, text};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
@@ -9,7 +9,6 @@ use sql_query::syntax::{byte_range, tokenize, tokens};
 use sql_types::{Collation, SqlMode};
 
 const AUTO_IS_NULL: u32 = 1 << 14;
-const MARIADB_NO_CHECKS: u32 = 1 << 15;
 const MARIADB_EXPLICIT_TIMESTAMPS: u32 = 1 << 24;
 const NO_FOREIGN_KEY_CHECKS: u32 = 1 << 26;
 const NO_UNIQUE_CHECKS: u32 = 1 << 27;
@@ -74,8 +73,6 @@ pub enum Setting {
     EmptyStringIsNull,
     /// MariaDB's mode `SIMULTANEOUS_ASSIGNMENT`.
     SimultaneousAssignment,
-    /// MariaDB's `check_constraint_checks` is off.
-    NoChecks,
     /// MariaDB's `unique_checks` and `foreign_key_checks` are off, so it may buffer inserts.
     BufferedInserts,
     /// `time_zone` was `SYSTEM`, and has been replaced by the name of that zone.
@@ -88,14 +85,8 @@ pub enum Setting {
     OldAlterTable,
     /// The source is an Underpin cluster.
     Cluster,
-    /// The source has shown that the engine of the statement's table is not InnoDB.
-    OtherEngine,
-    /// The source did not show the statement's table when it was asked for the engine.
-    UnknownEngine,
     /// The statement's transaction has changed only tables without transactions.
     NoTransactions,
-    /// The statement's transaction has changed tables with and without transactions.
-    MixedEngines,
     /// A later event of the statement's transaction rolls it back.
     RolledBack,
 }
@@ -232,7 +223,6 @@ impl Query {
         query.note(Setting::ThreadSpecific, event.flags & THREAD_SPECIFIC != 0);
         query.note(Setting::NoTransactions, event.flags & NO_TRANSACTIONS != 0);
         query.note(Setting::Cluster, event.flags & super::event::FROM_CLUSTER != 0);
-        query.note(Setting::MixedEngines, event.flags & MIXED_ENGINES != 0);
         let database = text(&input.raw(database_bytes.into())?);
         query.database = Some(database).filter(|name| !name.is_empty());
         input.u8()?;
@@ -288,7 +278,6 @@ impl Query {
         let is_unchecked = !self.foreign_key_checks && flags & NO_UNIQUE_CHECKS != 0;
         self.note(Setting::BufferedInserts, self.is_mariadb && is_unchecked);
         self.note(Setting::AutoIsNull, flags & AUTO_IS_NULL != 0);
-        self.note(Setting::NoChecks, self.is_mariadb && flags & MARIADB_NO_CHECKS != 0);
         let is_implicit = self.is_mariadb && flags & MARIADB_EXPLICIT_TIMESTAMPS == 0;
         self.note(Setting::ImplicitTimestamps, is_implicit);
     }

@@ -368,12 +368,9 @@ impl Applier {
             Environment { session: &mut self.session, transaction: txn, context: &mut cx };
         let outcome = plan.execute(environment, &[], &mut Collected::default()).await?;
         if let Some(table) = written.first().filter(|_| shape.inserts && outcome.affected_rows > 0)
+            && statement.query.settings.contains(&Setting::NoTransactions)
         {
-            if statement.query.settings.contains(&Setting::NoTransactions) {
-                engines::note_other(&mut self.session, table).await?;
-            } else if statement.query.settings.contains(&Setting::MixedEngines) {
-                engines::check_written(table)?;
-            }
+            engines::note_other(&mut self.session, table).await?;
         }
         if let Some(table) = empty {
             table.confirm(&mut self.session, txn).await?;

@@ -9,7 +9,7 @@ use crate::syntax::{self, Statement};
 use replication::Query;
 use replication::replica::dialect;
 use sql_query::syntax::{byte_range, tokenize};
-use sql_types::{Kind, Result, SqlMode};
+use sql_types::{Error, Kind, Result, SqlMode};
 
 /// What the type JSON is another name for on MariaDB.
 const MARIADB_JSON: &[u8] = b"LONGTEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
@@ -26,9 +26,10 @@ pub fn translate(query: &Query, text: &[u8]) -> Result<Vec<u8>> {
     if kind != "TABLE" || !query.is_mariadb {
         return Ok(text);
     }
-    let text = dialect::with_constraint_names(&text, query.mode)?;
-    let text = dialect::with_text_defaults(&text, query.mode)?;
-    with_json_as_text(dialect::with_foreign_keys(&text, query.mode)?, query.mode)
+    if dialect::has_mariadb_key(&text, query.mode)? {
+        return Err(Error::unsupported("MariaDB's own forms of foreign keys"));
+    }
+    with_json_as_text(dialect::with_text_defaults(&text, query.mode)?, query.mode)
 }
 
 /// The word JSON may also be a name. It is a type where replacing it leaves one JSON column fewer.

@@ -1,9 +1,8 @@
 //! Refuses a cascading foreign key or a rollback on a table whose engine ignores it on the source.
 //!
-//! A session may have a default engine of its own, which no event has. The receiver asks the
-//! source for a table's engine, but the table may be gone, converted or hidden by then. A table
-//! also shows its engine whenever it gets rows, because only an engine with transactions commits
-//! by XID. A cascade needs rows, so it is never too late to stop then.
+//! A session may have a default engine of its own, which no event has. But a table shows its engine
+//! whenever it gets rows, because only an engine with transactions commits by XID. A cascade needs
+//! rows, so it is never too late to stop then.
 
 use crate::catalog::StoredTable;
 use crate::ddl;
@@ -16,14 +15,12 @@ use replication::{Query, Setting};
 use sql_query::schema::{ForeignKey, Table};
 use sql_types::{Error, Result};
 
-/// Gives a new table that names no engine the one that it has on the source, or else the source's
-/// default. All but InnoDB count as MyISAM.
+/// Gives a new table that names no engine the source's default. All but InnoDB count as MyISAM.
 pub fn add_default(query: &Query, definition: &mut Definition) {
     let Definition::CreateTable(table) = definition else { return };
-    let is_other = |it: &Setting| matches!(it, Setting::OtherDefaultEngine | Setting::OtherEngine);
     if table.like.is_none()
         && names_other_engine(&table.changes).is_none()
-        && query.settings.iter().any(is_other)
+        && query.settings.contains(&Setting::OtherDefaultEngine)
     {
         table.changes.push(Change::Engine("MyISAM".into()));
     }
@@ -38,7 +35,6 @@ pub fn check_keys(has_other_engine: bool, changes: &[Change]) -> Result<()> {
 /// A table that is converted to InnoDB does not get the foreign keys that it has ignored.
 pub async fn check_conversion(
     session: &Session,
-    query: &Query,
     old: &StoredTable,
     changes: &[Change],
 ) -> Result<()> {
@@ -47,10 +43,8 @@ pub async fn check_conversion(
     }
     let replica = &session.engine.replication.replica;
     let shown = async { Probe::connect(replica, &old.table.name).await?.definition().await };
-    let has_them = match shown.await {
-        Ok(text) => text.matches(" FOREIGN KEY (").count() >= old.table.foreign_keys.len(),
-        Err(_) => !query.settings.contains(&Setting::UnknownEngine),
-    };
+    let count = old.table.foreign_keys.len();
+    let has_them = shown.await.is_ok_and(|text| text.matches(" FOREIGN KEY (").count() >= count);
     if has_them { Ok(()) } else { Err(ignored()) }
 }
 
@@ -73,18 +67,15 @@ pub async fn check_rollback(session: &Session, written: &[&Table]) -> Result<()>
     Ok(())
 }
 
-/// Checks a table whose engine may have no transactions on the source.
-pub fn check_written(table: &Table) -> Result<()> {
-    if !has_cascades(table) {
-        return Ok(());
-    }
-    let Error { code, message, .. } = ignored();
-    Err(Error::new(code, format!("{message}; run COPY TABLE for it, and START REPLICA")))
-}
-
 /// Checks a table whose engine has no transactions on the source, and remembers that.
 pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
-    check_written(table)?;
+    if has_cascades(table) {
+        let Error { code, message, .. } = ignored();
+        return Err(Error::new(
+            code,
+            format!("{message}; run COPY TABLE for it, and START REPLICA"),
+        ));
+    }
     if session.catalog.table(&table.name).is_some_and(|it| !it.has_other_engine) {
         let replica = &session.engine.replication.replica;
         let shown = async { Probe::connect(replica, &table.name).await?.definition().await };

@@ -136,10 +136,9 @@ async fn check_definition(
     (old, new): (&StoredTable, &StoredTable),
     changes: &[Change],
 ) -> Result<()> {
-    let is_reported = query.settings.contains(&Setting::OtherEngine);
     super::cascades::check_change(&session.catalog, query, (old, &new.table), changes)?;
-    engines::check_keys(new.has_other_engine || is_reported, changes)?;
-    engines::check_conversion(session, query, old, changes).await?;
+    engines::check_keys(new.has_other_engine, changes)?;
+    engines::check_conversion(session, old, changes).await?;
     let converts = changes.iter().any(|it| matches!(it, Change::Convert(_)));
     let sets_default = |column: &Column| {
         let is_it = |it: &Change| match it {
@@ -213,8 +212,7 @@ fn other_rows(query: &Query, old: &StoredTable, new: &Table, changes: &[Change])
 }
 
 fn always_copies(query: &Query, table: &StoredTable) -> bool {
-    let settings = [Setting::OtherEngine, Setting::OldAlterTable];
-    table.has_other_engine || settings.iter().any(|it| query.settings.contains(it))
+    table.has_other_engine || query.settings.contains(&Setting::OldAlterTable)
 }
 
 /// What a server may change when it copies a table, although the statement does not ask for it.

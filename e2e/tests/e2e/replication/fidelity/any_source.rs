@@ -423,8 +423,9 @@ pub(super) const ANY_SOURCE: &[Case] = &[
     ),
     (
         "SET default_storage_engine = MyISAM;
-        CREATE TABLE own (a INT, FOREIGN KEY (a) REFERENCES ledger (id) ON DELETE CASCADE)",
-        Copied,
+        CREATE TABLE own (a INT, FOREIGN KEY (a) REFERENCES ledger (id) ON DELETE CASCADE);
+        INSERT INTO own VALUES (1)",
+        Stop("run COPY TABLE"),
     ),
     (
         "CREATE TABLE thirds (id INT PRIMARY KEY, n INT, f FLOAT);

@@ -50,20 +50,6 @@ pub struct Facts {
     /// Whether MySQL's global `old_alter_table` has been on in this epoch.
     #[serde(default)]
     has_old_alter_table: bool,
-    /// The tables that were not InnoDB when a statement of this epoch depended on their engine.
-    #[serde(default)]
-    other_engine_tables: BTreeSet<TableName>,
-    /// Those that were gone then, or hidden from the replica's user.
-    #[serde(default)]
-    unknown_engine_tables: BTreeSet<TableName>,
-}
-
-/// What the source says about the engine of a table.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Engine {
-    InnoDb,
-    Other,
-    Unknown,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -237,49 +223,6 @@ impl Facts {
         Ok(())
     }
 
-    /// The table of a definition whose effect depends on the table's engine: it adds a foreign key,
-    /// may number existing rows, or fills a new table, which no later event need write.
-    pub fn needs_engine_of(events: &[Event]) -> Option<TableName> {
-        let first = events.first().filter(|event| event.kind == event::QUERY)?;
-        let (query, _) = Query::from_event(first, false).ok()?;
-        let has = |keyword: &[u8]| {
-            let mut words = query.text.split(|byte| !byte.is_ascii_alphabetic() && *byte != b'_');
-            words.any(|word| word.eq_ignore_ascii_case(keyword))
-        };
-        if has(b"ENGINE") && has(b"InnoDB") && query.table_after("CREATE").is_some() {
-            return None;
-        }
-        match has(b"REFERENCES") && (has(b"CASCADE") || has(b"SET")) {
-            true => defined_table(&query),
-            false if has(b"CREATE") && has(b"TABLE") && has(b"SELECT") => defined_table(&query),
-            false => has(b"AUTO_INCREMENT").then(|| query.table_after("ALTER"))?,
-        }
-    }
-
-    /// The session that created a table may have had a default engine of its own, which no event has.
-    pub async fn ask_engine(connection: &mut Connection, table: &TableName) -> Result<Engine> {
-        let hex = |name: &str| String::from_iter(name.bytes().map(|byte| format!("{byte:02x}")));
-        let question = format!(
-            "SELECT ENGINE FROM information_schema.TABLES WHERE TABLE_SCHEMA = _utf8mb4 x'{}' \
-             AND TABLE_NAME = _utf8mb4 x'{}'",
-            hex(&table.database),
-            hex(&table.name)
-        );
-        Ok(match connection.query(&question).await?.concat().first().map(String::as_str) {
-            Some("InnoDB") => Engine::InnoDb,
-            None | Some("") => Engine::Unknown,
-            Some(_) => Engine::Other,
-        })
-    }
-
-    pub fn note_engine(&mut self, table: TableName, engine: Engine) {
-        match engine {
-            Engine::InnoDb => {}
-            Engine::Other => drop(self.other_engine_tables.insert(table)),
-            Engine::Unknown => drop(self.unknown_engine_tables.insert(table)),
-        }
-    }
-
     /// Whether a transaction may have given a table a trigger.
     pub fn may_change_with(events: &[Event]) -> bool {
         let first = events.first().filter(|event| event.kind == event::QUERY);
@@ -326,23 +269,6 @@ impl Facts {
         query.settings.extend(self.division_digits.map(Setting::DivisionDigits));
         query.settings.extend(self.has_other_engine.then_some(Setting::OtherDefaultEngine));
         query.settings.extend(self.has_old_alter_table.then_some(Setting::OldAlterTable));
-        for (tables, setting) in [
-            (&self.other_engine_tables, Setting::OtherEngine),
-            (&self.unknown_engine_tables, Setting::UnknownEngine),
-        ] {
-            if !tables.is_empty() && defined_table(query).is_some_and(|it| tables.contains(&it)) {
-                query.settings.push(setting);
-            }
-        }
-        // It matters only for a table whose engine the source has not named.
-        let is_unknown = |verb| {
-            query.table_after(verb).is_some_and(|it| self.unknown_engine_tables.contains(&it))
-        };
-        if query.settings.contains(&Setting::MixedEngines)
-            && !["INSERT", "REPLACE"].into_iter().any(is_unknown)
-        {
-            query.settings.retain(|setting| *setting != Setting::MixedEngines);
-        }
     }
 
     pub fn update(&mut self, newer: &Facts) {
@@ -387,8 +313,4 @@ impl Facts {
         }
         Ok(())
     }
-}
-
-fn defined_table(query: &Query) -> Option<TableName> {
-    query.table_after("CREATE").or_else(|| query.table_after("ALTER"))
 }

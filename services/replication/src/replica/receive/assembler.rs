@@ -19,8 +19,6 @@ use sql_store::EVENT_BYTES_MAX;
 
 /// A MariaDB transaction of one statement, which no COMMIT follows.
 const MARIADB_STANDALONE: u8 = 1;
-/// A MariaDB transaction that has changed only tables that have transactions.
-const MARIADB_TRANSACTIONAL: u8 = 4;
 /// A MariaDB transaction whose GTID event has the number of its group commit.
 const MARIADB_COMMIT_ID: u8 = 2;
 /// One whose GTID event has an XID.
@@ -61,8 +59,6 @@ struct Open {
     transaction: Relayed,
     /// Whether it goes on until a commit, rather than ending with its first statement.
     has_begun: bool,
-    /// Whether MariaDB says that it could not be rolled back completely.
-    is_irrevocable: bool,
     /// Whether its events have no effect.
     is_void: bool,
     /// What MariaDB has shown of the statement of the next rows.
@@ -197,7 +193,6 @@ impl Assembler {
                 body.raw(if flags & MARIADB_COMMIT_ID == 0 { 0 } else { 8 })?;
                 let extra = if flags & MARIADB_XA == 0 { body.u8().unwrap_or(0) } else { 0 };
                 if let Some(open) = &mut self.open {
-                    open.is_irrevocable = flags & MARIADB_TRANSACTIONAL == 0;
                     open.is_void = extra & MARIADB_UNFINISHED_ALTER != 0;
                 }
             }
@@ -246,11 +241,8 @@ impl Assembler {
             _ => (true, false),
         };
         // Only an engine with transactions commits by XID.
-        let mark = match query.as_ref().map(|(query, _)| &query.text[..]) {
-            Some(b"COMMIT") => event::NO_TRANSACTIONS,
-            None if event.kind == event::XID && open.is_irrevocable => event::MIXED_ENGINES,
-            _ => 0,
-        };
+        let is_commit = query.as_ref().is_some_and(|(query, _)| query.text == "COMMIT");
+        let mark = if is_commit { event::NO_TRANSACTIONS } else { 0 };
         if open.has_begun && query.is_some() {
             event.flags |= event::INSIDE_TRANSACTION;
         }

@@ -2,8 +2,8 @@
 
 use super::assembler::{Assembled, Assembler, Piece};
 use crate::binlog::compression;
-use crate::replica::client::connection::{Connection, Flavor, is_end, lost};
-use crate::replica::client::environment::{Engine, Facts};
+use crate::replica::client::connection::{Connection, is_end, lost};
+use crate::replica::client::environment::Facts;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Coordinates;
 use crate::replica::client::{coverage, login};
@@ -116,21 +116,6 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
                 subjects.iter().for_each(|subject| config.facts.note(subject, has_filter));
             });
             noted.await?;
-        }
-        let tables =
-            Vec::from_iter(segment.iter().filter_map(|it| Facts::needs_engine_of(&it.events)));
-        if !tables.is_empty() && connection.flavor != Flavor::Underpin {
-            let mut second = login::connect(source, 0).await?;
-            for table in tables {
-                let engine = Facts::ask_engine(&mut second, &table).await?;
-                if engine != Engine::InnoDb {
-                    let noted = replica.report(config.receiver.run, |config| {
-                        config.facts.note_engine(table.clone(), engine);
-                    });
-                    noted.await?;
-                }
-            }
-            second.quit().await;
         }
         let parts = segment.iter().map(|it| &it.events).chain(piece.iter().map(|it| &it.events));
         let creates_temporary_table = parts.flatten().any(Facts::creates_temporary_table);

@@ -43,38 +43,15 @@ pub fn with_collations(text: &[u8], mode: SqlMode, default: u16) -> Result<Vec<u
     Ok(words.with(additions))
 }
 
-/// Makes the name of a foreign key's index that of its constraint, as MariaDB does.
-pub fn with_constraint_names(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
-    let (words, mut additions) = (Words::new(text, mode)?, Vec::new());
-    for at in (2..words.places.len()).filter(|at| words.is(*at, "FOREIGN")) {
-        let has_index_name = words.is(at + 1, "KEY") && words.is(at + 3, "(");
-        if has_index_name && !words.is(at + 2, "(") && !words.is(at - 2, "CONSTRAINT") {
-            let keyword = if words.is(at - 1, "CONSTRAINT") { "" } else { "CONSTRAINT " };
-            let name = String::from_utf8_lossy(words.get(at + 2));
-            additions.push((words.places[at].start, format!("{keyword}{name} ")));
-        }
-    }
-    Ok(words.with(additions))
-}
-
-/// Turns each `REFERENCES` on a column into a foreign key. MariaDB does that, and MySQL does not.
-pub fn with_foreign_keys(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
-    let (words, mut additions) = (Words::new(text, mode)?, Vec::new());
-    for at in (2..words.places.len()).filter(|at| words.is(*at, "REFERENCES")) {
-        let before = words.clause(at).start..at;
-        if words.has(before.clone(), at, "FOREIGN") {
-            continue;
-        }
-        let add = before.clone().find(|it| words.is(*it, "ADD"));
-        let column =
-            add.map_or(before.start, |it| it + 1 + usize::from(words.is(it + 1, "COLUMN")));
-        let start = if words.is(at - 2, "CONSTRAINT") { at - 2 } else { at };
-        additions
-            .push((words.places[start].start, if add.is_some() { ", ADD " } else { ", " }.into()));
-        let column = String::from_utf8_lossy(words.get(column));
-        additions.push((words.places[at].start, format!("FOREIGN KEY ({column}) ")));
-    }
-    Ok(words.with(additions))
+/// Whether a column has `REFERENCES`, or a foreign key names its index. MariaDB then makes a key
+/// that MySQL does not, or gives it another name.
+pub fn has_mariadb_key(text: &[u8], mode: SqlMode) -> Result<bool> {
+    let words = Words::new(text, mode)?;
+    Ok((2..words.places.len()).any(|at| {
+        let names_index = words.is(at, "FOREIGN") && !words.is(at + 2, "(");
+        names_index && words.is(at + 3, "(") && !words.is(at - 2, "CONSTRAINT")
+            || words.is(at, "REFERENCES") && !words.has(words.clause(at).start..at, at, "FOREIGN")
+    }))
 }
 
 /// Puts the ASCII literal default of each TEXT, BLOB or JSON column into parentheses, which MariaDB
