@@ -125,6 +125,30 @@ fn a_copy_that_the_source_denies_stops_the_replica_until_it_is_granted() {
 }
 
 #[test]
+fn unknown_views_and_indexes_are_left_out_and_an_own_table_is_not_replaced() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!(
+        "{LEDGER};\nUSE shop;\nCREATE VIEW v AS SELECT SYS_GUID() AS g;
+        CREATE TABLE t (s TEXT, n INT, UNIQUE (s), KEY (n));\nINSERT INTO t VALUES ('a', 1)"
+    ));
+    source.book(1);
+    replica.follow(maria.address, BY_GTID);
+    replica.await_total(&mut source);
+    assert_eq!(replica.rows("SELECT * FROM shop.t"), source.rows("SELECT * FROM shop.t"));
+    assert_eq!(replica.rows("SHOW INDEX FROM shop.t").len(), 1);
+    source.run("DROP INDEX s ON t");
+    source.book(1);
+    replica.await_total(&mut source);
+    assert_eq!(underpin.logged_tables("without an index"), ["shop.t"; 2]);
+    assert!(underpin.nodes.servers.process(0).unwrap().log().contains("without a view"));
+
+    replica.run("SET GLOBAL read_only = OFF;\nCREATE TABLE shop.own (a INT)");
+    source.run("CREATE TABLE own (a INT DEFAULT x'31')");
+    wait_for(&mut replica, "Last_SQL_Errno", "1050");
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_a_copy_outlasts_its_node_and_reaches_mysql_but_not_the_former_source() {
     let (first, last, mut underpin) = (MySql::start(1), MySql::start(2), Underpin::start(1));

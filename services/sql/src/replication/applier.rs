@@ -426,6 +426,7 @@ impl Applier {
         } else if let Some((name, may_copy)) = maintained_table(&mut cursor) {
             return if may_copy { self.check_optimize(query, &[name]).await } else { Ok(()) };
         }
+        self.check_vacant(query, Cursor::new(text, &tokens)).await?;
         settings::check_text(query)?;
         let (text, mut cx) = (definitions::translate(query, text)?, self.adopt(query).await?);
         let text = &text[..];
@@ -466,6 +467,17 @@ impl Applier {
             }
             (result, _) => result,
         }
+    }
+
+    /// This error must come before any for which a copy would replace the cluster's own table.
+    async fn check_vacant(&mut self, query: &Query, mut cursor: Cursor<'_>) -> Result<()> {
+        if !cursor.take("CREATE TABLE") || cursor.sees("IF") {
+            return Ok(());
+        }
+        self.session.database.clone_from(&query.database);
+        self.session.refresh().await?;
+        let name = self.session.resolve(&cursor.name()?)?;
+        self.session.catalog.table(&name).map_or(Ok(()), |_| Err(Error::table_exists(&name.name)))
     }
 
     async fn check_optimize(&mut self, query: &Query, names: &[Name]) -> Result<()> {

@@ -138,7 +138,7 @@ pub(super) const MARIADB: &[Case] = &[
         "SET binlog_format = MIXED, sql_mode = '';\nUPDATE everyday SET n = n * 2000000000",
         Stop("Out of range value"),
     ),
-    ("ALTER TABLE everyday ADD v INT DEFAULT x'31'", Copied),
+    ("ALTER TABLE unset ADD v INT DEFAULT x'31'", Copied),
     (
         "CREATE TABLE mysql.own (a INT);\nSET binlog_format = MIXED;\nINSERT INTO mysql.own VALUES (1);
         TRUNCATE mysql.own;\nDROP TABLE mysql.own",

@@ -80,7 +80,9 @@ fn skip_to_the_end(source: &mut Client, replica: &mut Client) -> Vec<String> {
         if status["Replica_SQL_Running"] == "No" {
             let error = status["Last_SQL_Error"].clone();
             match error.strip_prefix("Could not copy `").and_then(|it| it.split_once(" again")) {
-                Some((table, _)) => source.run(&format!("DROP TABLE `{table}")),
+                Some((table, _)) => {
+                    source.run(&format!("SET foreign_key_checks = 0;\nDROP TABLE `{table}"))
+                }
                 None if error.starts_with("Could not copy") => panic!("{error}"),
                 None => replica.run("SET GLOBAL sql_replica_skip_counter = 1"),
             }
