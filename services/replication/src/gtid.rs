@@ -1,6 +1,5 @@
 //! Global transaction ids in MySQL's form: a server's UUID and a number.
 
-use crate::binlog::Decoded;
 use base::codec::{DecodeError, Reader, Writer};
 use serde::{Deserialize, Serialize};
 use sql_types::Error;
@@ -113,7 +112,7 @@ impl GtidSet {
         }
     }
 
-    pub(crate) fn read(input: &mut Reader) -> Decoded<GtidSet> {
+    pub(crate) fn read(input: &mut Reader) -> Result<GtidSet, DecodeError> {
         let (mut all, servers) = (Vec::new(), input.u64()?);
         if servers >> 56 != 0 {
             return Err(DecodeError::Invalid("GTID set: tagged GTIDs are not supported"));
@@ -145,12 +144,12 @@ impl GtidSet {
 }
 
 /// Checks the number of a GTID.
-pub(crate) fn number(number: u64) -> Decoded<u64> {
+pub(crate) fn number(number: u64) -> Result<u64, DecodeError> {
     (1..=NUMBER_MAX).contains(&number).then_some(number).ok_or(DecodeError::Invalid("GTID number"))
 }
 
 impl Uuid {
-    pub(crate) fn read(input: &mut Reader) -> Decoded<Uuid> {
+    pub(crate) fn read(input: &mut Reader) -> Result<Uuid, DecodeError> {
         Ok(Uuid(input.u128()?.to_le_bytes()))
     }
 

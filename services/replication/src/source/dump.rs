@@ -9,7 +9,6 @@ use super::{Origin, Position};
 use crate::binlog::event::{self, ARTIFICIAL, CHECKSUM_BYTES, Event, FILE_HEADER_BYTES};
 use crate::binlog::query::Query;
 use crate::binlog::{Decoded, ReadExt, text};
-use crate::replica::Replica;
 use crate::{GtidSet, Identity};
 use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
@@ -25,7 +24,7 @@ pub const COM_BINLOG_DUMP_GTID: u8 = 0x1e;
 const NON_BLOCKING: u16 = 1;
 const WAIT_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(3600);
 
-/// What the client has said about itself before it asked.
+/// What the client has said about itself before it asked, and what the cluster has.
 pub struct DumpSettings {
     /// `@source_heartbeat_period`, unless it is 0.
     pub heartbeat: Option<Duration>,
@@ -34,6 +33,8 @@ pub struct DumpSettings {
     /// Whether a MySQL or MariaDB server executes the events. Other clients get the
     /// [assertions](super::Recorder::assertion) as events that they skip.
     pub runs_assertions: bool,
+    /// `gtid_executed`, as of an instant after the request was made.
+    pub executed: GtidSet,
 }
 
 /// A stream of events.
@@ -93,7 +94,7 @@ impl Dump {
         };
         let is_blocking = request.flags & NON_BLOCKING == 0 && request.server_id != 0;
         let (next_sequence, position) = match &request.known {
-            Some(known) => start_after(store, &identity, known).await?,
+            Some(known) => start_after(store, &identity, known, &settings.executed).await?,
             None => start_at(store, &request, is_blocking).await?,
         };
         let mut dump = Dump {
@@ -296,10 +297,10 @@ async fn start_after(
     store: &Store,
     identity: &Identity,
     known: &GtidSet,
+    executed: &GtidSet,
 ) -> Result<(u64, Position)> {
     let txn = store.begin(Isolation::RepeatableRead);
     let newest = txn.snapshot().await.map_err(store_error)?;
-    let executed = Replica::executed(&txn, identity).await?.gtids;
     if let Some(uuid) = identity.uuids().find(|uuid| known.last(*uuid) > executed.last(*uuid)) {
         return Err(fatal(format!(
             "Replica has more GTIDs than the source has: {uuid}:{} against {}. The source may \

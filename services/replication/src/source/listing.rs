@@ -45,8 +45,12 @@ impl EventListing {
         let file = file.ok_or_else(|| failure("Could not find target log"))?;
         // The request has no flags, and the server id 0 of a client that does not wait.
         let request = [&offset.max(4).to_le_bytes()[..], &[0; 6], file.as_bytes()].concat();
-        let settings =
-            DumpSettings { heartbeat: None, checksum: Some("CRC32".into()), runs_assertions: true };
+        let settings = DumpSettings {
+            heartbeat: None,
+            checksum: Some("CRC32".into()),
+            runs_assertions: true,
+            executed: crate::GtidSet::default(),
+        };
         let dump = Dump::begin(store, identity, (COM_BINLOG_DUMP, request.into()), settings).await;
         Ok(EventListing { file, dump: dump.map_err(of_dump)?, has_ended: false })
     }

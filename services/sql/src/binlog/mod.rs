@@ -16,10 +16,11 @@ use crate::syntax::cursor::{Cursor, bare_word};
 use crate::text::quote_name;
 use bytes::Bytes;
 use replication::Query;
+use replication::replica::Replica;
 use replication::source::{Audience, Dump, DumpSettings, Recorder, RowSettings};
 use sql_query::schema::Table;
 use sql_query::syntax::{Token, byte_range, tokenize};
-use sql_store::Transaction;
+use sql_store::{Isolation, Transaction};
 use sql_types::{Collation, Context, Result, SqlMode, Value};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -213,8 +214,10 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let has = |name: &str| session.user_variables.get(name).is_some();
     let is_mariadb = has("mariadb_slave_capability") && !has("slave_uuid");
     let runs_assertions = session.replication.feeds_mysql || is_mariadb;
-    let settings = DumpSettings { heartbeat, checksum, runs_assertions };
     let identity = session.engine.identity().await?;
+    let txn = session.engine.store.begin(Isolation::RepeatableRead);
+    let executed = Replica::executed(&txn, &identity).await?.gtids;
+    let settings = DumpSettings { heartbeat, checksum, runs_assertions, executed };
     session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await
 }

@@ -117,7 +117,6 @@ impl Facts {
             ignores_case: case != "0",
             has_other_engine: engine != "InnoDB",
             has_old_alter_table,
-            ..Facts::default()
         })
     }
 
