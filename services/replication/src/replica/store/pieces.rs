@@ -137,8 +137,8 @@ fn chunk_key(segment: (u64, u64), attempt: u64, index: u64) -> Bytes {
 mod tests {
     use super::*;
     use crate::binlog::event::WRITE_ROWS;
-    use crate::replica::relay::Relayed;
-    use crate::replica::state::{CONFIG, Config};
+    use crate::replica::store::relay::Relayed;
+    use crate::replica::store::state::{CONFIG, Config};
 
     /// Stores one piece, and returns its transaction.
     async fn receive(db: &Database, end: &Received, byte: u8) -> Relayed {
