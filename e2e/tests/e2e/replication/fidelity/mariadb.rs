@@ -293,7 +293,7 @@ pub(super) const MARIADB: &[Case] = &[
         SET binlog_format = STATEMENT;\nUPDATE grade SET n = n + 1 WHERE n > 0",
         Stop("its rows run their cascades"),
     ),
-    ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t))", Warned),
+    ("CREATE TABLE cut (t DATETIME(6), v DATETIME(3) AS (t));\nSET binlog_format = ROW;\nINSERT INTO cut () VALUES ()", Warned),
     (
         "ALTER TABLE touched ADD v DATETIME AS (t + INTERVAL 1 MICROSECOND)",
         Warned,
@@ -327,8 +327,9 @@ pub(super) const MARIADB: &[Case] = &[
         Same("SELECT a = 's', b = 's', c = 's', json, t FROM texts"),
     ),
     (
-        "SET binlog_format = MIXED;\nINSERT INTO zoned (id, winter) VALUES (2, '2024-01-01')",
-        Same("SELECT id, winter, c FROM zoned ORDER BY id"),
+        "CREATE TABLE winters (id INT, winter TIMESTAMP NULL, c DATETIME DEFAULT CURRENT_TIMESTAMP);
+        SET binlog_format = MIXED;\nINSERT INTO winters (id, winter) VALUES (2, '2024-01-01')",
+        Same("SELECT * FROM winters"),
     ),
     (
         "CREATE TABLE bytes (t TEXT CHARSET utf8mb4, l TEXT CHARSET latin1, b BLOB);
