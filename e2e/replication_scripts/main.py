@@ -66,7 +66,7 @@ class Server:
 
     def dump(self, database: str, has_virtuals: bool) -> dict[str, list[Row]]:
         """The names of each table's columns, and then its sorted rows."""
-        tables = {}
+        tables: dict[str, list[Row]] = {}
         for (name,) in self.rows(f"SHOW TABLES FROM {database}"):
             table = f"{database}.{name.decode()}"
             columns = self.rows(f"SHOW COLUMNS FROM {table}")
@@ -90,7 +90,8 @@ def exact(column: str, ty: bytes) -> str:
 
 def catch_up(source: Server, replica: Server, ends: dict[str, tuple[str, int]]) -> dict[str, str]:
     """Takes the end of each database's events. Returns why the replica has stopped in which."""
-    stops, deadline = {}, time.monotonic() + PATIENCE_SECONDS
+    stops: dict[str, str] = {}
+    deadline = time.monotonic() + PATIENCE_SECONDS
     while time.monotonic() < deadline:
         status = replica.status()
         assert status["Replica_IO_Running"] != "No", status["Last_IO_Error"]
