@@ -1,0 +1,8 @@
+//! Makes the replica writable, planned or not, and deals with the former source.
+
+pub mod automatic;
+pub mod errant;
+pub mod fence;
+pub mod handover;
+pub mod reset;
+pub mod switchover;

@@ -1,0 +1,12 @@
+//! Copies the source's data before it is followed.
+
+pub mod copy;
+pub mod literals;
+pub mod mariadb;
+pub mod plan;
+pub mod portable;
+pub mod programs;
+pub mod renames;
+pub mod semantics;
+pub mod stale;
+pub mod target;

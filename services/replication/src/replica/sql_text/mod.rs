@@ -1,0 +1,4 @@
+//! Reads and rewrites the statements of the source word by word, without the parser.
+
+pub mod dialect;
+pub mod subject;

@@ -1,0 +1,14 @@
+//! What the replica stores, and the operations that change it.
+
+pub mod control;
+pub mod exclusion;
+pub mod handle;
+pub mod hold;
+pub mod missing;
+pub mod pieces;
+pub mod progress;
+pub mod recopy;
+pub mod relay;
+pub mod state;
+pub mod stream;
+pub mod xa;
