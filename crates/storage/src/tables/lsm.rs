@@ -773,6 +773,10 @@ impl Tables for LsmTables {
         lent.map_err(|error| io_error(format!("lending room in {}", self.path.display()), &error))
     }
 
+    fn has_ample_room(&self) -> bool {
+        lock(&self.reserve).fits_easily()
+    }
+
     fn tend(&self) -> Result<Reserved, TablesError> {
         let stands = lock(&self.reserve).tend();
         stands.map_err(|error| {

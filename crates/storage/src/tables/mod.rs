@@ -269,6 +269,11 @@ pub trait Tables: Send + Sync {
         Ok(Reserved::Whole)
     }
 
+    /// Whether the disk seems to have room for the whole reserve, and for as much again.
+    fn has_ample_room(&self) -> bool {
+        false
+    }
+
     /// The newest generation; zero says that there are no rows.
     fn generation(&self) -> u64;
 

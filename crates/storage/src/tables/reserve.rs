@@ -68,6 +68,14 @@ impl Reserve {
         self.short
     }
 
+    /// Whether the disk has room for the rest of it, and for as much again as all of it.
+    pub fn fits_easily(&self) -> bool {
+        let disk = self.path.parent().and_then(|directory| rustix::fs::statvfs(directory).ok());
+        disk.is_some_and(|it| {
+            it.f_bavail.saturating_mul(it.f_frsize) + self.held >= 2 * self.wanted
+        })
+    }
+
     /// Lets it grow by a piece.
     pub fn tend(&mut self) -> io::Result<Reserved> {
         if self.held < self.wanted

@@ -623,6 +623,22 @@ fn a_flush_does_not_wait_for_a_merge_that_runs_elsewhere() {
     assert!(upkeep.take_merge(now).is_some(), "the later wish is not lost");
 }
 
+#[test]
+fn with_ample_room_the_reserve_comes_before_merges_that_never_end() {
+    use upkeep::{Done, TABLE_BYTES, Upkeep};
+    let (scratch, now) = (Scratch::new(), base::Mono(0));
+    let options = LsmOptions { reserve_bytes: 1 << 20, ..options() };
+    let tables = LsmTables::create(&scratch.0, options).unwrap();
+    let mut upkeep = Upkeep::new(now, TABLE_BYTES);
+    upkeep.log_needs(1);
+    upkeep.work(&tables, &|| now).unwrap();
+    assert!(upkeep.done().contains(&Done::Full(true)));
+    upkeep.log_needs(0);
+    upkeep.compact(0, BTreeSet::new());
+    upkeep.work(&tables, &|| now).unwrap();
+    assert_eq!(upkeep.done(), [Done::Full(false)]);
+}
+
 /// 4,000 rows of 1 KB in the last level.
 fn filled(scratch: &Scratch, rewrite_bytes_max: u64) -> LsmTables {
     let options = LsmOptions { table_bytes: 256 << 10, rewrite_bytes_max, ..options() };

@@ -16,7 +16,8 @@
 //! up the segments with the same rows, and the reserve grows into the room that they leave. So one
 //! memtable's room is enough for one memtable after the other. Those that hold deletes let merges
 //! free what was deleted; that is what ends it, for both need nobody's help. The merges come before
-//! the reserve is put back: what they free late would be room that nobody could use.
+//! the reserve is put back: what they free late would be room that nobody could use. But merges
+//! can go on for minutes, so the reserve comes first once the disk has ample room without them.
 //!
 //! The log may be blocked before that, if its own reserve is used up. Deletes and the flush that
 //! frees the log are then behind what it can't write:
@@ -147,6 +148,7 @@ pub struct Upkeep {
     merge_at: Mono,
     purge_at: Mono,
     tend_at: Mono,
+    refill_at: Mono,
     /// Until then the disk is for others.
     rest_until: Mono,
     /// The last merge did not fit.
@@ -172,6 +174,7 @@ impl Upkeep {
             merge_at: now,
             purge_at: now,
             tend_at: now,
+            refill_at: now,
             rest_until: now,
             stuck: false,
             done: Vec::new(),
@@ -289,6 +292,10 @@ impl AtWork<'_> {
 
     fn work(&mut self) -> Result<(), TablesError> {
         let now = self.now();
+        let may_refill = self.upkeep.full && !self.upkeep.log_has && self.upkeep.refill_at <= now;
+        if may_refill && self.tables.has_ample_room() {
+            return self.refill();
+        }
         let due = self.upkeep.plan().into_iter().flatten().find(|(_, at)| *at <= now);
         match due.map(|(work, _)| work) {
             Some(Work::Flush) => self.flush(),
@@ -357,6 +364,19 @@ impl AtWork<'_> {
                 upkeep.set_full(true, now);
                 upkeep.tend_at = now + FULL_PAUSE;
             }
+        }
+        Ok(())
+    }
+
+    /// Puts back all of the reserve at once, before anything can borrow it again.
+    fn refill(&mut self) -> Result<(), TablesError> {
+        self.tend()?;
+        while self.upkeep.reserved == Reserved::Growing {
+            self.tend()?;
+        }
+        if self.upkeep.full {
+            // A quota may allow less than the file system has.
+            self.upkeep.refill_at = self.now() + MERGE_RETRY;
         }
         Ok(())
     }
