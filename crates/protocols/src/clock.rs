@@ -15,12 +15,13 @@
 //! The wall clocks come in twice. The first line of all, and that of a leader who finds nobody that
 //! kept time (everyone was restarted), *steps* up to the time that a quorum's clocks have reached,
 //! before the leader takes its first command. After that a line is only *slewed* towards that time:
-//! it gains 0.8 % of the time that passes, until it is there.
+//! it gains 0.8 % of the time that passes, until it is there. A line that is more than a second
+//! ahead loses as much.
 //!
 //! ```text
 //! line 12:00:00 5 s ago, the quorum's clocks say 12:00:05 -> 12:00:05    the ordinary case
 //! the leader's own clock says 13:00, the quorum's 12:00:05 -> 12:00:05   one wrong clock: no matter
-//! they say 11:00 (all clocks were set back)               -> 12:00:05    never back, never still
+//! they say 11:00 (all clocks were set back)               -> 12:00:04.96 never back; loses 8 ms a second
 //! they say 12:01 (the line lagged)                        -> 12:00:05.04 and gains 8 ms a second
 //! all were down for an hour, they say 13:00               -> 13:00:00    a step; time did pass
 //! ```
@@ -38,8 +39,7 @@
 //!
 //! Invariants: stamps rise strictly and lie above every stamp in the log; a line gains on true time
 //! by no more than the slew and the error of a monotonic clock; a minority of wrong clocks moves
-//! nothing ahead. Caveat: monotonic clocks that run fast against wall time move shard time ahead of
-//! it, a few seconds a day at worst on machines without NTP, and nothing moves it back but waiting.
+//! nothing ahead.
 
 use base::{Mono, Stamp, Term, Wall};
 
@@ -64,13 +64,15 @@ pub struct ShardClock {
     slack_ppm: u64,
     /// What a line that lags behind the quorum's clocks gains, in millionths of the time that passes.
     slew_ppm: u64,
+    /// What the line of somebody else may still lose, since it was ahead when it was heard of.
+    excess_ns: u64,
 }
 
 impl ShardClock {
     /// The clock of a replica that was just started: `last` is the highest stamp in its log, and how
     /// long ago that was made nobody knows. A line that lags gains `slew_ppm` millionths.
     pub fn new(slew_ppm: u64, last: Stamp, now: Mono) -> ShardClock {
-        ShardClock { line: last, at: now, by: Term(0), slack_ppm: 0, slew_ppm }
+        ShardClock { line: last, at: now, by: Term(0), slack_ppm: 0, slew_ppm, excess_ns: 0 }
     }
 
     /// The term of the leader whose line this is; term 0 for nobody's.
@@ -87,13 +89,13 @@ impl ShardClock {
     }
 
     /// Somebody told a reading. Clocks run wrong by `drift_ppm` at most, in millionths: the leader's
-    /// may be slow and ours fast.
-    pub fn hear(&mut self, reading: Reading, drift_ppm: u64, now: Mono) {
+    /// may be slow and ours fast. `clocks` is the time of the quorum's clocks.
+    pub fn hear(&mut self, reading: Reading, drift_ppm: u64, now: Mono, clocks: Option<Wall>) {
         let time = Stamp(reading.time.0.min(STAMP_MAX));
         let later = reading.by > self.by;
         if later || reading.by == self.by && time > self.carried(now) {
             (self.line, self.at, self.by) = (time, now, reading.by);
-            self.slack_ppm = 2 * drift_ppm;
+            (self.slack_ppm, self.excess_ns) = (2 * drift_ppm, excess_ns(time.0, clocks));
         }
     }
 
@@ -104,7 +106,7 @@ impl ShardClock {
         assert!(term >= self.by, "the line of {} can't become that of term {term}", self.by);
         let step = step.map_or(0, |wall| wall.0.min(STAMP_MAX));
         (self.line, self.by) = (Stamp(self.carried(now).0.max(last.0).max(step)), term);
-        (self.at, self.slack_ppm) = (now, 0);
+        (self.at, self.slack_ppm, self.excess_ns) = (now, 0, 0);
     }
 
     /// Moves the line on to `now`, with the slew towards `goal`, the quorum's clocks.
@@ -125,15 +127,25 @@ impl ShardClock {
     pub fn peek(&self, now: Mono, goal: Option<Wall>) -> Stamp {
         let carried = self.carried(now).0;
         let lag = goal.map_or(0, |wall| wall.0.min(STAMP_MAX).saturating_sub(carried));
-        Stamp(carried + lag.min(millionths(now.since(self.at), self.slew_ppm)))
+        let slew = millionths(now.since(self.at), self.slew_ppm);
+        Stamp(carried + lag.min(slew) - excess_ns(carried, goal).min(slew))
     }
 
     fn carried(&self, now: Mono) -> Stamp {
         let elapsed = now.since(self.at);
-        let slack = millionths(elapsed, self.slack_ppm);
+        let slew = self.excess_ns.min(millionths(elapsed, self.slew_ppm));
+        let slack = millionths(elapsed, self.slack_ppm) + slew;
         // A bound far in the future keeps arithmetic on a nonsense clock from overflowing.
         Stamp(self.line.0.saturating_add(elapsed - slack).min(STAMP_MAX))
     }
+}
+
+/// A line may be this far ahead of the quorum's clocks, which are known only roughly.
+const AHEAD_NS_MAX: u64 = base::time::SECOND;
+
+/// What a line has to lose.
+fn excess_ns(line: u64, clocks: Option<Wall>) -> u64 {
+    clocks.map_or(0, |wall| line.saturating_sub(wall.0.saturating_add(AHEAD_NS_MAX)))
 }
 
 /// About the year 2262, where signed nanoseconds end as well.
@@ -186,8 +198,20 @@ mod tests {
     #[test]
     fn a_quorum_clock_an_hour_back_neither_stops_nor_turns_it() {
         let mut clock = leading();
-        assert_eq!(clock.next_of(1, mono(5), wall(-3600), noon(0)), noon(5));
-        assert_eq!(clock.next_of(1, mono(7), wall(-3598), noon(5)), noon(7));
+        assert_eq!(clock.next_of(1, mono(5), wall(-3600), noon(0)), Stamp(noon(5).0 - 40_000_000));
+        assert_eq!(clock.next_of(1, mono(125), wall(-3475), noon(4)), noon(124));
+    }
+
+    #[test]
+    fn a_line_that_is_ahead_returns_and_no_follower_overtakes_it() {
+        let (mut leader, mut follower) = (leading(), started(Stamp(0), mono(0)));
+        follower.hear(leader.reading(mono(0)), 0, mono(0), wall(-11));
+        // It is eleven seconds ahead, and may stay one.
+        for (second, expected) in [(125, 124), (1_250, 1_240), (5_000, 4_990)] {
+            leader.advance(mono(second), wall(second as i64 - 11));
+            assert_eq!(leader.reading(mono(second)).time, noon(expected));
+            assert_eq!(follower.reading(mono(second)).time, noon(expected));
+        }
     }
 
     #[test]
@@ -201,7 +225,7 @@ mod tests {
         // And not more than what is missing.
         assert_eq!(clock.peek(mono(351), wall(3600 + 251)), Stamp(NOON + HOUR + 251 * SECOND));
         // What was stamped never comes back, whatever the clocks say.
-        assert_eq!(clock.peek(mono(227), wall(0)), Stamp(NOON + HOUR + 127 * SECOND));
+        assert_eq!(clock.peek(mono(351), wall(0)), Stamp(NOON + HOUR + 250 * SECOND));
     }
 
     #[test]
@@ -217,7 +241,7 @@ mod tests {
     fn a_new_leader_runs_on_from_the_line_it_heard_of() {
         let mut follower = started(noon(0), mono(100));
         assert_eq!(follower.reading(mono(100)), Reading::default());
-        follower.hear(Reading { by: Term(3), time: noon(60) }, 0, mono(100));
+        follower.hear(Reading { by: Term(3), time: noon(60) }, 0, mono(100), None);
         follower.lead(Term(5), noon(59), None, mono(110));
         assert_eq!(follower.next_of(1, mono(110), wall(-3600), noon(59)), noon(70));
         assert_eq!(follower.reading(mono(111)), Reading { by: Term(5), time: noon(71) });
@@ -230,9 +254,9 @@ mod tests {
         let told = |after: u64| Reading { by: Term(3), time: Stamp(NOON + after * 999_000_000) };
         let fast = |seconds: u64| Mono(seconds * 1_001_000_000);
         let mut clock = started(Stamp(0), fast(0));
-        clock.hear(told(0), 1000, fast(0));
+        clock.hear(told(0), 1000, fast(0), None);
         for (second, old) in [(100, 100), (200, 150), (5000, 0), (5001, 5001)] {
-            clock.hear(told(old), 1000, fast(second));
+            clock.hear(told(old), 1000, fast(second), None);
             let (seen, line) = (clock.reading(fast(second)).time.0, told(second).time.0);
             assert!(seen <= line && line - seen < second * SECOND / 400, "{seen} {line}");
         }
@@ -241,9 +265,9 @@ mod tests {
     #[test]
     fn a_later_leaders_line_counts_even_if_it_is_lower() {
         let mut clock = leading();
-        clock.hear(Reading { by: Term(2), time: noon(60) }, 0, mono(1));
+        clock.hear(Reading { by: Term(2), time: noon(60) }, 0, mono(1), None);
         assert_eq!(clock.peek(mono(1), None), noon(1), "an earlier one does not");
-        clock.hear(Reading { by: Term(4), time: Stamp(NOON - HOUR) }, 0, mono(2));
+        clock.hear(Reading { by: Term(4), time: Stamp(NOON - HOUR) }, 0, mono(2), None);
         assert_eq!(clock.peek(mono(3), None), Stamp(NOON - HOUR + SECOND));
         // Stamps rise all the same.
         assert_eq!(clock.next_of(1, mono(3), None, noon(5)), Stamp(noon(5).0 + 1));

@@ -144,7 +144,7 @@ pub struct Options {
     pub clock_wait_ns: u64,
     /// What shard time that lags behind the quorum's clocks gains, in millionths of the time that
     /// passes. Default 8000: a key ends early by no more than 0.8 % of its life, and clocks do not
-    /// drift by a tenth of it, so a lag is made up for in the end.
+    /// drift by a tenth of it, so a lag is made up for in the end. Time that is ahead loses as much.
     pub clock_slew_ppm: u64,
     /// Whether a leader answers strong reads by its lease. Default yes. A lease is a matter of time that
     /// passes everywhere alike; a machine that can be stopped together with its clock has to ask a

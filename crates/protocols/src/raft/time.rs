@@ -49,6 +49,11 @@ impl Raft {
         self.clock.peek(ctx.now.mono, self.slew_goal(ctx)).max(Stamp(last.0 + 1))
     }
 
+    /// The time that the wall clocks of a quorum have reached, if enough of them are known.
+    pub fn quorum_clock(&self, ctx: Context) -> Option<Wall> {
+        self.clocks(ctx).quorum
+    }
+
     /// How this leader came to know the shard's time, if it leads and does.
     pub fn time_source(&self) -> Option<TimeSource> {
         match &self.state {
@@ -65,7 +70,10 @@ impl Raft {
     /// Somebody told shard time. A leader that knows it listens to nobody.
     pub(super) fn hear_time(&mut self, ctx: Context, reading: Reading) {
         if self.time_source().is_none() && reading.by <= self.term {
-            self.clock.hear(reading, ctx.liveness.drift_ppm(), ctx.now.mono);
+            // Every message passes here, and a line is seldom far ahead of this node's own clock.
+            let is_ahead = reading.time.0 > ctx.now.wall.0.saturating_add(base::time::SECOND);
+            let clocks = is_ahead.then(|| self.quorum_clock(ctx)).flatten();
+            self.clock.hear(reading, ctx.liveness.drift_ppm(), ctx.now.mono, clocks);
         }
     }
 
