@@ -7,6 +7,7 @@ pub use transaction::Transaction;
 
 use crate::connection::{Connection, Lost, Unusable};
 use crate::options::Options;
+use crate::silent;
 use bytes::Bytes;
 use resp_client::Command;
 use resp_client::error::{Attempt, Error, ErrorCode, Failure};
@@ -46,7 +47,8 @@ impl Client {
     pub fn new(options: Options) -> Client {
         assert!(!options.endpoints.is_empty(), "a client needs at least one endpoint");
         let failures = vec![None; options.endpoints.len()];
-        Client { options, connection: None, at: 0, failures, session: None }
+        let at = options.endpoints.iter().position(|it| !silent::is_known(it)).unwrap_or(0);
+        Client { options, connection: None, at, failures, session: None }
     }
 
     /// The endpoint in use, or to be tried next.
@@ -181,8 +183,19 @@ impl Client {
     ) -> Result<Value, Failure> {
         let mut bytes = Vec::new();
         command.encode(before, &mut bytes);
+        let may_repeat = command.may_repeat() || !before.is_empty();
+        // Without a greeting, the first sign of a frozen node would be an unknown outcome.
+        let is_in_doubt =
+            !may_repeat && self.connection.is_none() || silent::is_known(self.endpoint());
+        if is_in_doubt && self.options.is_silent(self.endpoint()) {
+            self.lose(Lost::TimedOut.into_reason());
+            return Err(Failure::Unreachable);
+        }
         let connection = self.connect(deadline)?;
-        let reply = connection.send(&bytes, deadline).and_then(|()| connection.receive(deadline));
+        let reply = connection.send(&bytes, deadline).and_then(|()| match may_repeat {
+            true => connection.receive_or_leave(deadline),
+            false => connection.receive(deadline),
+        });
         self.judge(reply)
     }
 
@@ -204,8 +217,10 @@ impl Client {
         // Of a batch that left in part, some commands may have left whole.
         let mut lost = sent.err().map(|lost| self.lose(lost.into_reason()));
         let mut results = Vec::with_capacity(commands.len());
+        let may_repeat = commands.iter().all(Command::may_repeat);
         for _ in commands {
             let reply = match (&mut self.connection, &lost) {
+                (Some(connection), None) if may_repeat => connection.receive_or_leave(deadline),
                 (Some(connection), None) => connection.receive(deadline),
                 _ => {
                     let (sent_to, reason) = lost.clone().unwrap_or_default();

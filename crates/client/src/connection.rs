@@ -2,6 +2,7 @@
 
 use crate::level::Level;
 use crate::options::Options;
+use crate::silent;
 use crate::stream::{self, SCHEME, Stream};
 use resp_client::Command;
 use resp_client::error::{ErrorCode, ErrorReason, Verdict, verdict};
@@ -17,6 +18,8 @@ pub(crate) struct Connection {
     stream: Stream,
     /// Bytes received and not yet read as replies.
     received: Replies,
+    /// Its endpoint and the client's options, if there are other endpoints to turn to.
+    way_out: Option<Box<(String, Options)>>,
 }
 
 /// How far a lost request got.
@@ -60,7 +63,9 @@ impl Connection {
     ) -> Result<Connection, Unusable> {
         let connected_by = deadline.min(Instant::now() + options.connect_timeout);
         let stream = reach(endpoint, options, connected_by).map_err(Unusable::Unreachable)?;
-        let mut connection = Connection { stream, received: Replies::default() };
+        let way_out =
+            (options.endpoints.len() > 1).then(|| (endpoint.into(), options.clone()).into());
+        let mut connection = Connection { stream, received: Replies::default(), way_out };
         if let Some(login) = &options.login() {
             match connection.ask(login, deadline)? {
                 // Whoever knows a password may also ask a cluster that has none.
@@ -90,6 +95,16 @@ impl Connection {
         Ok(connection)
     }
 
+    /// Whether an endpoint neither answers nor refuses before the deadline.
+    pub fn is_silent(endpoint: &str, options: &Options, deadline: Instant) -> bool {
+        // This command needs no login.
+        let answered = reach(endpoint, options, deadline).is_ok_and(|stream| {
+            let mut connection = Connection { stream, received: Replies::default(), way_out: None };
+            connection.ask(&Command::read(["QUIT"]), deadline).is_ok()
+        });
+        !answered && Instant::now() + EARLY >= deadline
+    }
+
     /// Logs in as `user` unless the client certificate has already done so.
     fn confirm_user(&mut self, user: &str, deadline: Instant) -> Result<(), Unusable> {
         match self.ask(&Command::read(["ACL", "WHOAMI"]), deadline)? {
@@ -108,7 +123,7 @@ impl Connection {
     pub fn ask(&mut self, command: &Command, deadline: Instant) -> Result<Value, Unusable> {
         let mut bytes = Vec::new();
         command.encode(&[], &mut bytes);
-        let reply = self.send(&bytes, deadline).and_then(|()| self.receive(deadline));
+        let reply = self.send(&bytes, deadline).and_then(|()| self.receive_or_leave(deadline));
         reply.map_err(|lost| Unusable::Unreachable(lost.into_reason()))
     }
 
@@ -144,6 +159,20 @@ impl Connection {
         Ok(closed)
     }
 
+    /// The next reply to a request that can be sent elsewhere if this node is [`silent`].
+    pub fn receive_or_leave(&mut self, deadline: Instant) -> Result<Value, Lost> {
+        while let Some(patience) = self.way_out.as_ref().map(|it| it.1.connect_timeout) {
+            match self.receive(deadline.min(Instant::now() + patience)) {
+                Err(Lost::TimedOut) if Instant::now() < deadline => {}
+                reply => return reply,
+            }
+            if self.way_out.as_ref().is_some_and(|it| silent::check(&it.0, &it.1, deadline)) {
+                return self.receive(Instant::now() + EARLY);
+            }
+        }
+        self.receive(deadline)
+    }
+
     /// The next reply.
     pub fn receive(&mut self, deadline: Instant) -> Result<Value, Lost> {
         let mut buffer = [0; 16 << 10];
@@ -166,6 +195,8 @@ impl Connection {
     }
 }
 
+/// How much too early a socket's timer may fire.
+const EARLY: Duration = Duration::from_millis(10);
 const TIMEOUT: &str = "no reply in time";
 pub(crate) const CLOSED: &str = "connection closed before the reply";
 

@@ -29,6 +29,7 @@
 //!
 //! 1. Without a connection, the endpoints are tried in turn, starting with the one after the last
 //!    failure. Every failure is kept per endpoint: an error shows all of them, not just the last.
+//!    One that accepts connections but answers nothing is left after twice `connect_timeout`.
 //! 2. `-TRYAGAIN`, `-CLUSTERDOWN` and a lost connection *before* the request was whole on its way
 //!    mean that nothing happened: the call goes on, after a short pause, until its deadline.
 //! 3. A connection lost *after* that, or `-UNKNOWN`, leaves the outcome open. What may be repeated is
@@ -67,6 +68,7 @@ mod ids;
 mod level;
 mod lock;
 mod options;
+mod silent;
 mod sockets;
 mod stream;
 pub mod tcp;
@@ -86,6 +88,7 @@ pub use resp_client::{
     Attempt, Change, Cluster, Command, Error, ErrorCode, ErrorReason, MetaRefusal, Range, Seen,
     Watched, Word,
 };
+pub use silent::is_known as is_known_silent;
 pub use sockets::connect;
 pub use stream::{Stream, secure, tls_config};
 pub use watch::Watcher;

@@ -66,6 +66,12 @@ impl World for Sockets {
         let (options, endpoint) =
             (Arc::clone(&self.options), self.options.endpoints[endpoint].clone());
         Box::pin(async move {
+            if options.endpoints.len() > 1 {
+                let (all, one) = (Arc::clone(&options), endpoint.clone());
+                if tokio::task::spawn_blocking(move || all.is_silent(&one)).await.unwrap_or(false) {
+                    return Err("no reply in time".into());
+                }
+            }
             match tokio::time::timeout(options.connect_timeout, reach(options, &endpoint)).await {
                 Ok(line) => line.map_err(|error| describe(&error)),
                 Err(_) => Err("no connection in time".into()),

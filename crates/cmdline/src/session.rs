@@ -19,6 +19,7 @@ use tokio::runtime::{Builder, Runtime};
 
 /// An idle connection is not watched, so one that has been idle for longer is not trusted.
 const IDLE_MAX: Duration = Duration::from_secs(5);
+const SILENCE_CHECK: Duration = Duration::from_millis(500);
 
 /// The implementation of [`kit::cli::Session`].
 pub struct Session {
@@ -84,7 +85,8 @@ impl Session {
         Ok(upgraded.map(|(remote, (near, mut far))| {
             // Both ends see a failure as the end of their connection.
             let copy = async move { copy_bidirectional(&mut TokioIo::new(remote), &mut far).await };
-            std::thread::spawn(move || runtime.block_on(copy));
+            let endpoint = self.options.endpoints[target.endpoint].clone();
+            std::thread::spawn(move || runtime.block_on(unless_silent(&endpoint, copy)));
             near
         }))
     }
@@ -101,7 +103,11 @@ impl Session {
         }
         let (count, mut failed) = (self.options.endpoints.len(), None);
         for step in 0..count {
-            match find((state.first + step) % count, &self.options) {
+            let endpoint = (state.first + step) % count;
+            if step + 1 < count && self.options.is_silent(&self.options.endpoints[endpoint]) {
+                continue;
+            }
+            match find(endpoint, &self.options) {
                 Ok(target) => return Ok(Arc::clone(state.target.insert(Arc::new(target)))),
                 Err(error) if error.exit == Exit::Unavailable => failed = Some(error),
                 Err(error) => return Err(error),
@@ -154,6 +160,7 @@ impl kit::cli::Session for Session {
         let url = |it: &Target| format!("http{}://{}", if it.tls { "s" } else { "" }, it.address());
         let first = self.target()?;
         let others = (0..self.options.endpoints.len()).filter(|other| *other != first.endpoint);
+        let others = others.filter(|it| !self.options.is_silent(&self.options.endpoints[*it]));
         let others = others.filter_map(|other| Some(url(&find(other, &self.options).ok()?)));
         let urls = std::iter::once(url(&first)).chain(others).collect();
         let Options { user, password, ca_file, certificate, .. } = self.options.clone();
@@ -172,17 +179,24 @@ impl kit::cli::Session for Session {
         })?;
         let safe = request.method().is_safe();
         let time = self.options.timeout + extra_time;
-        let response =
-            runtime.block_on(within(time, exchange(sender, request))).map_err(|why| {
-                self.leave(target);
-                let what = format!("no answer from {}: {why}", target.address());
-                match safe {
-                    true => Failed::new(Exit::Unavailable, what)
-                        .help("`underpin status` shows which nodes are up; more time: --timeout"),
-                    false => Failed::new(Exit::Unknown, what)
-                        .help("the request may have been done: check before repeating it"),
-                }
-            })?;
+        let exchange = async {
+            let (exchange, endpoint) = (exchange(sender, request), target.endpoint);
+            match safe && self.options.endpoints.len() > 1 {
+                true => unless_silent(&self.options.endpoints[endpoint], exchange).await,
+                false => Some(exchange.await),
+            }
+            .ok_or("the node does not answer")?
+        };
+        let response = runtime.block_on(within(time, exchange)).map_err(|why| {
+            self.leave(target);
+            let what = format!("no answer from {}: {why}", target.address());
+            match safe {
+                true => Failed::new(Exit::Unavailable, what)
+                    .help("`underpin status` shows which nodes are up; more time: --timeout"),
+                false => Failed::new(Exit::Unknown, what)
+                    .help("the request may have been done: check before repeating it"),
+            }
+        })?;
         if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {
             self.leave(target);
         } else if response.status().is_success() {
@@ -218,6 +232,18 @@ async fn within<T>(
     work: impl Future<Output = Result<T, Box<dyn Error>>>,
 ) -> Result<T, Box<dyn Error>> {
     tokio::time::timeout(time, work).await.map_err(|_| "timed out")?
+}
+
+/// Gives up once another connection has found the node at this endpoint silent.
+async fn unless_silent<T>(endpoint: &str, work: impl Future<Output = T>) -> Option<T> {
+    let (mut work, was_silent) = (std::pin::pin!(work), client::is_known_silent(endpoint));
+    loop {
+        match tokio::time::timeout(SILENCE_CHECK, &mut work).await {
+            Ok(result) => return Some(result),
+            Err(_) if !was_silent && client::is_known_silent(endpoint) => return None,
+            Err(_) => {}
+        }
+    }
 }
 
 async fn dial(target: &Target, options: &Options) -> Result<SendRequest<Body>, Box<dyn Error>> {

@@ -65,8 +65,11 @@ impl Access {
             let options = Options { endpoints: vec![endpoint.clone()], ..options.clone() };
             open(&Access { through_http: Some(options), ..self.clone() })
         };
-        let mut opened = open_at(&options.endpoints[0]);
-        for endpoint in &options.endpoints[1..] {
+        let mut endpoints = options.endpoints.clone();
+        let first = endpoints.iter().position(|it| !options.is_silent(it));
+        endpoints.rotate_left(first.unwrap_or(0));
+        let mut opened = open_at(&endpoints[0]);
+        for endpoint in &endpoints[1..] {
             if matches!(opened, Err(Failed { exit: Exit::Unavailable, .. })) {
                 opened = open_at(endpoint);
             }
