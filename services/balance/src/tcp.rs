@@ -67,7 +67,10 @@ impl Pipe {
                 continue;
             };
             ticket.answered();
-            relay(io, server, rules.timeout.idle.0).await;
+            tokio::select! {
+                () = relay(io, server, rules.timeout.idle.0) => {}
+                () = ticket.server.disconnect.notified() => {}
+            }
             return Ok(());
         }
         Err(Error::other("no server could be reached"))

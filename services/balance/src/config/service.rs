@@ -84,6 +84,9 @@ pub struct Server {
     pub public: Option<String>,
     /// Its MAC address, for direct routing. Default: none.
     pub mac: Option<String>,
+    /// The port of its health check, in place of the check's own `port`. Default: none.
+    #[serde(rename = "check-port", skip_serializing_if = "Option::is_none")]
+    pub check_port: Option<u16>,
     /// Whether it gets no new requests. Default: false.
     pub drain: bool,
 }
@@ -99,6 +102,7 @@ impl Server {
             tags: Vec::new(),
             public: None,
             mac: None,
+            check_port: None,
             drain: false,
         }
     }
@@ -137,6 +141,15 @@ pub struct Check {
     /// A program and its arguments. It must exit with 0. `{address}` stands for the server's
     /// address. Default: none.
     pub command: Vec<String>,
+    /// Another port of the server's host, which is asked without the service's TLS and PROXY
+    /// protocol. Default: none.
+    pub port: Option<u16>,
+    /// Whether the check uses TLS. It trusts what the service's `tls` does, or else the system's
+    /// authorities. Default: false.
+    pub tls: bool,
+    /// Whether a TCP listener closes its connections to a server that has become unhealthy, so that
+    /// their clients connect again. In panic mode they stay. Default: false.
+    pub disconnect: bool,
     /// The time between checks. Default: `5s`.
     pub every: Span,
     /// The time after which a check fails. Default: `2s`.
@@ -151,7 +164,8 @@ pub struct Check {
 impl Default for Check {
     fn default() -> Check {
         let (every, timeout) = (Span::seconds(5), Span::seconds(2));
-        Check { http: None, grpc: None, command: Vec::new(), every, timeout, rise: 2, fall: 3 }
+        let (http, grpc, command, port, tls, disconnect) = Default::default();
+        Check { http, grpc, command, port, tls, disconnect, every, timeout, rise: 2, fall: 3 }
     }
 }
 

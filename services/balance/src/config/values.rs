@@ -108,6 +108,7 @@ struct ServerTable {
     tags: Vec<String>,
     public: Option<String>,
     mac: Option<String>,
+    check_port: Option<u16>,
     #[serde(default)]
     drain: bool,
 }
@@ -138,6 +139,7 @@ impl<'de> Deserialize<'de> for Server {
                     tags: table.tags,
                     public: table.public,
                     mac: table.mac,
+                    check_port: table.check_port,
                     drain: table.drain,
                 })
             }

@@ -93,7 +93,8 @@ async fn ask(service: Arc<Service>, server: Arc<Server>, check: Check) {
                 return command(&server.about.address, program, arguments).await;
             }
         };
-        match Probe::new(question).ask(&server, &service.rules()).await {
+        let port = server.about.check_port.or(check.port);
+        match (Probe { question, port, tls: check.tls }).ask(&server, &service.rules()).await {
             (Status::Passing, remark) => Ok(remark),
             (Status::Warning | Status::Critical, remark) => Err(remark),
         }

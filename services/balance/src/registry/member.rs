@@ -21,6 +21,8 @@ pub struct Server {
     pub pool: Arc<Pool>,
     /// The addresses of its host name, for DNS answers.
     pub(crate) resolved: Resolved,
+    /// Ends the TCP connections that are passed on to it.
+    pub(crate) disconnect: tokio::sync::Notify,
     /// How it is reached by TLS, if it is.
     pub(crate) dialer: Option<Arc<Dialer>>,
 }
@@ -63,6 +65,7 @@ impl Server {
             counts: ServerCounts::default(),
             pool: Arc::default(),
             resolved: Resolved::default(),
+            disconnect: tokio::sync::Notify::new(),
             dialer: dialer.clone(),
         })
     }

@@ -523,6 +523,14 @@ impl State {
             })
             .collect();
         let open = openings(&seen, self.rules.panic_percent);
+        if self.rules.check.as_ref().is_some_and(|check| check.disconnect) {
+            let ill = self
+                .members
+                .iter()
+                .zip(&open)
+                .filter(|(member, open)| **open == 0 && member.health.checked() == Some(false));
+            ill.for_each(|(member, _)| member.server.disconnect.notify_waiters());
+        }
         let servers: Vec<balance::Server> = (self.members.iter().zip(open))
             .map(|(member, open)| {
                 let Server { key, about, .. } = &*member.server;
