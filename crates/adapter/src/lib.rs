@@ -41,6 +41,11 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// See [`Database::check_room`].
+    fn lacks_room(&self) -> bool {
+        false
+    }
+
     /// The cluster version, as far as the node knows it.
     fn cluster_version(&self) -> base::ClusterVersion {
         base::ClusterVersion::LATEST
@@ -49,7 +54,8 @@ pub trait Node: Send + Sync + 'static {
 
 /// A database whose requests go to `node`.
 pub fn database(world: Arc<dyn World>, node: Arc<dyn Node>) -> Database {
-    let link = Link { node, world: Arc::clone(&world), numbers: Arc::default() };
+    let link =
+        Link { node, world: Arc::clone(&world), numbers: Arc::default(), is_essential: false };
     Database::new(world, Arc::new(link))
 }
 
@@ -59,6 +65,7 @@ struct Link {
     node: Arc<dyn Node>,
     world: Arc<dyn World>,
     numbers: Arc<buckets::Numbers>,
+    is_essential: bool,
 }
 
 impl Link {
@@ -87,7 +94,10 @@ impl Link {
     }
 
     /// Runs a batch and returns one answer for each of its operations.
-    async fn batch(&self, batch: Batch, timeout: Duration) -> Result<Vec<Answer>, Error> {
+    async fn batch(&self, mut batch: Batch, timeout: Duration) -> Result<Vec<Answer>, Error> {
+        if self.is_essential && batch.ops.iter().any(|(_, op)| op.grows()) {
+            batch.make_essential();
+        }
         match self.call(Call::Kv(batch), timeout).await? {
             Reply::Kv(Outcome::Answers(answers)) => Ok(answers),
             Reply::Kv(Outcome::Aborted) => Err(Error::Conflict),
@@ -195,6 +205,14 @@ impl Backend for Link {
 
     fn is_cut_off(&self) -> bool {
         self.node.is_cut_off()
+    }
+
+    fn lacks_room(&self) -> bool {
+        self.node.lacks_room()
+    }
+
+    fn essential(&self) -> Option<Arc<dyn Backend>> {
+        Some(Arc::new(Link { is_essential: true, ..self.clone() }))
     }
 
     fn cluster_version(&self) -> base::ClusterVersion {

@@ -79,6 +79,11 @@ pub enum Retry {
 }
 
 impl Call {
+    /// A step of a transaction that is not essential.
+    pub fn step(shard: ShardId, step: Step) -> Call {
+        Call::TwoPhase { shard, step: Box::new(step), is_essential: false }
+    }
+
     /// See [`Description`].
     #[inline]
     pub fn describe(&self) -> Description<'_> {
@@ -99,7 +104,7 @@ impl Call {
             Call::Transfer { shard, .. } => (R::Shard(*shard), A::Control, Alone),
             Call::Mark { shard } => (R::Shard(*shard), A::Control, InOrder),
             Call::Inquiry(inquiry) => (R::Shard(inquiry.shard), A::Read, InOrder),
-            Call::TwoPhase { shard, step } => (R::Shard(*shard), A::Step(step), WithReceipt),
+            Call::TwoPhase { shard, step, .. } => (R::Shard(*shard), A::Step(step), WithReceipt),
             Call::Log(call) => (R::Log(call), call.write().map_or(A::Read, A::Log), WithReceipt),
             Call::Tree(call) => match &**call {
                 tree::Call::Command(command) => (R::Tree, A::Tree(command), Alone),
@@ -114,6 +119,15 @@ impl Call {
             }
         };
         Description { route, access, retry }
+    }
+
+    /// Whether a full disk takes it although it [grows](Description::grows).
+    pub fn is_essential(&self) -> bool {
+        match self {
+            Call::Kv(batch) => batch.is_essential(),
+            Call::TwoPhase { is_essential, .. } => *is_essential,
+            _ => false,
+        }
     }
 }
 

@@ -159,6 +159,8 @@ pub enum Call {
         shard: ShardId,
         /// What it is to do.
         step: Box<state::two_phase::Step>,
+        /// Whether it may use the reserve of a full disk, as its [batch](kv::Batch::is_essential) may.
+        is_essential: bool,
     },
     /// What the connection has seen, for another one; and it has seen what this one of another has.
     Token(Option<Bytes>),
@@ -322,6 +324,8 @@ pub struct Status {
     pub default_replicas: u8,
     /// The disk has no room: writes are refused until some is free.
     pub disk_full: bool,
+    /// How far shard time is ahead of the nodes' clocks, if that is more than a few seconds.
+    pub time_ahead_ms: u64,
     /// Segment files of topics that were found to be damaged since the node started.
     pub damaged_segments: u64,
     /// How long the oldest expired key has waited for its deletion, in the shards that it leads.
@@ -411,6 +415,8 @@ pub struct NodeStatus {
     pub zone: String,
     /// Whether it was heard of within a support period. This node itself: always.
     pub live: bool,
+    /// Whether it has reported that its disk is full.
+    pub disk_full: bool,
     /// Whether it ran the previous release when it was last reached.
     pub is_outdated: bool,
     /// The wall clock's offset against this node's, in milliseconds.
@@ -560,6 +566,11 @@ pub trait Gateway {
     /// The oldest unanswered request of each connection that has one.
     fn unanswered(&self, _now: Time) -> Vec<Unanswered> {
         Vec::new()
+    }
+
+    /// The lines of Redis' `CLIENT LIST`.
+    fn list_clients(&self, _now: Time) -> String {
+        String::new()
     }
 
     /// Closes a connection at once, without its replies.

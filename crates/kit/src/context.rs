@@ -201,7 +201,7 @@ impl Context {
     }
 
     /// Registers this service's probe, from which its health and availability are measured. It runs
-    /// about once a second, must write nothing, and fails if it takes more than a second.
+    /// about once a second, must change nothing, and fails if it takes more than a second.
     pub fn probe<F>(&self, probe: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = Probed> + Send + 'static,
@@ -214,7 +214,7 @@ impl Context {
         let db = self.database().clone();
         self.probe(move || {
             let (db, bucket) = (db.clone(), bucket.clone());
-            async move { Probed::of(db.reach(&bucket).await) }
+            async move { Probed::of(db.probe(&bucket).await) }
         });
     }
 

@@ -59,6 +59,8 @@ pub(crate) enum Command {
     Summary(oneshot::Sender<Status>),
     /// Asks for the requests that clients of the gateways wait for.
     Unanswered(oneshot::Sender<Vec<Unanswered>>),
+    /// Asks for the lines of `CLIENT LIST`.
+    Clients(oneshot::Sender<String>),
     /// Closes a client's connection.
     Disconnect(ConnId),
     /// The space of deleted rows is wanted back.
@@ -198,6 +200,13 @@ impl Cluster {
     pub async fn unanswered(&self, within: Duration) -> Option<Vec<Unanswered>> {
         let (reply, answer) = oneshot::channel();
         self.commands.try_send(Command::Unanswered(reply)).ok()?;
+        tokio::time::timeout(within, answer).await.ok()?.ok()
+    }
+
+    /// The lines of `CLIENT LIST` for this node; `None` if it does not answer in time.
+    pub async fn clients(&self, within: Duration) -> Option<String> {
+        let (reply, answer) = oneshot::channel();
+        self.commands.try_send(Command::Clients(reply)).ok()?;
         tokio::time::timeout(within, answer).await.ok()?.ok()
     }
 

@@ -174,6 +174,8 @@ pub struct Metrics {
     pub tunnels_carried: Gauge,
     /// 1 while the node is cut off from the majority.
     pub cut_off: Gauge,
+    /// 1 while full disks make the services refuse writes.
+    pub services_lack_room: Gauge,
     /// The apply level of the cluster version.
     pub cluster_version: Gauge,
     /// Syncs of the log.

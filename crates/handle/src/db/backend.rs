@@ -9,6 +9,7 @@ use crate::world::Later;
 use base::{ClusterVersion, KeyRange};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A store that answers the requests: a node of the cluster, or [`Memory`](super::Memory).
@@ -97,6 +98,16 @@ pub trait Backend: Send + Sync + 'static {
     /// See [`Database::is_cut_off`](super::Database::is_cut_off).
     fn is_cut_off(&self) -> bool {
         false
+    }
+
+    /// See [`Database::check_room`](super::Database::check_room).
+    fn lacks_room(&self) -> bool {
+        false
+    }
+
+    /// The same store for [essential](super::Database::essential) writes, if that makes a difference.
+    fn essential(&self) -> Option<Arc<dyn Backend>> {
+        None
     }
 
     /// See [`Database::cluster_version`](super::Database::cluster_version).

@@ -113,7 +113,7 @@ impl Election {
     pub fn with(db: &Database, bucket: Bucket, name: &str, node: u64, period: Duration) -> Self {
         assert!(period >= Duration::from_millis(10), "a lease of {period:?} is too short");
         let (name, instance, state) = (name.to_owned(), db.random(), Mutex::default());
-        let db = db.clone();
+        let db = db.essential();
         Election(Arc::new(Candidate { db, bucket, name, node, instance, period, state }))
     }
 

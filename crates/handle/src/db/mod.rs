@@ -29,7 +29,7 @@
 //!
 //! Every read is linearizable. A request that was not done is retried until the timeout, so callers
 //! need no retry loop of their own. On a node that is [cut off](Database::is_cut_off) it fails at
-//! once. A write whose outcome is [unknown](Error::Unknown) is never retried: read it back. Dropping
+//! once, and so does a write that full disks refuse. A write whose outcome is [unknown](Error::Unknown) is never retried: read it back. Dropping
 //! a future that writes leaves its outcome unknown too.
 //!
 //! The database checks no permissions. A service asks the kit before it acts for a user.
@@ -56,6 +56,7 @@ use crate::world::{Later, Pending, World, until};
 use base::NotDone;
 use bytes::Bytes;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -69,6 +70,10 @@ const CLOCK_READING_LASTS: Duration = Duration::from_secs(5);
 const PAGE_ENTRIES: usize = 4_096;
 /// How many keys one transaction of a range delete removes.
 const DELETE_ENTRIES: usize = 500;
+/// The key that probes ask for. It never exists.
+const PROBE_KEY: &str = "underpin:probe";
+/// How long probes only read after one has written, so that an idle cluster seldom syncs.
+const PROBE_LASTS: Duration = Duration::from_secs(10);
 
 /// A bucket, by its name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -166,18 +171,35 @@ pub struct Database {
     timeout: Duration,
     /// The last reading of the cluster's clock, and the monotonic time at which it was taken.
     clock: Arc<Mutex<Option<(Duration, Duration)>>>,
+    /// When a probe's write last succeeded.
+    probed: Arc<Mutex<BTreeMap<Bucket, Duration>>>,
 }
 
 impl Database {
     /// A handle that sends its requests to `backend`.
     pub fn new(world: Arc<dyn World>, backend: Arc<dyn Backend>) -> Database {
-        Database { world, backend, timeout: TIMEOUT, clock: Arc::default() }
+        Database { world, backend, timeout: TIMEOUT, clock: Arc::default(), probed: Arc::default() }
     }
 
     /// The same handle with another timeout for each call. The default is ten seconds.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Database {
         Database { timeout, ..self.clone() }
+    }
+
+    /// The same handle for writes to system buckets that a full disk must not refuse: those without
+    /// which a service could neither read nor delete, such as leases. They use the disks' reserve,
+    /// so they must be small, or replace what is there.
+    #[must_use]
+    pub fn essential(&self) -> Database {
+        let backend = self.backend.essential().unwrap_or_else(|| Arc::clone(&self.backend));
+        Database { backend, ..self.clone() }
+    }
+
+    /// Fails while full disks make some shard of a system bucket refuse writes. Call it before work
+    /// that takes space and goes on through an [essential](Self::essential) handle.
+    pub fn check_room(&self) -> Result<(), Error> {
+        if self.backend.lacks_room() { Err(NotDone::DiskFull.into()) } else { Ok(()) }
     }
 
     /// The value of a key, if it exists.
@@ -377,9 +399,29 @@ impl Database {
     /// Reads one key of a system bucket, to see that it serves. Returns whether the bucket exists.
     pub fn reach<'a>(&'a self, bucket: &'a Bucket) -> Pending<'a, Result<bool, Error>> {
         Box::pin(async move {
-            let (key, keys) = ("underpin:probe", Range::prefix("underpin:probe").keys);
+            let (key, keys) = (PROBE_KEY, Range::prefix(PROBE_KEY).keys);
             let ask = |time_left| self.backend.position(bucket.clone(), keys.clone(), time_left);
             Ok(!self.read(ask).await?.0.is_empty() && self.get(bucket, key).await.map(|_| true)?)
+        })
+    }
+
+    /// The same, and it also sends a write that changes nothing, unless one has just succeeded.
+    pub fn probe<'a>(&'a self, bucket: &'a Bucket) -> Pending<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            if !self.reach(bucket).await? {
+                return Ok(false);
+            }
+            self.check_room()?;
+            if locked(&self.probed).get(bucket).is_none_or(|at| *at + PROBE_LASTS <= self.now()) {
+                // No key has this version.
+                let (never, write) = (Version(u64::MAX >> 1), Write::set(""));
+                match self.compare_and_set(bucket, PROBE_KEY, never, write).await {
+                    Ok(_) | Err(Error::Conflict) => {}
+                    Err(error) => return Err(error),
+                }
+                locked(&self.probed).insert(bucket.clone(), self.now());
+            }
+            Ok(true)
         })
     }
 
@@ -504,6 +546,10 @@ impl Database {
         let mut tries = Tries::new(&*self.world, self.timeout);
         loop {
             let why = match send(tries.time_left()).await {
+                // If only the leader's disk is full, another node is about to lead.
+                Err(error) if error.is_disk_full() && self.backend.lacks_room() => {
+                    return Err(error);
+                }
                 Err(Error::NotDone(why)) => why,
                 result => return result,
             };

@@ -8,6 +8,7 @@
 //! | `peers` | messages from other nodes, and links |
 //! | `map` | the cluster map changes |
 //! | `periodic` | timers and housekeeping |
+//! | `skew` | shard time has run ahead of the clocks |
 //! | `status` | how the node is |
 
 mod answers;
@@ -17,6 +18,7 @@ mod multi_shard;
 mod peers;
 mod periodic;
 mod requests;
+mod skew;
 mod status;
 
 use crate::cluster::{Cluster, View};
@@ -53,6 +55,7 @@ pub struct Node {
     fragments: Fragments,
     reasons: Reasons,
     timers: Timers,
+    skew: Option<skew::Skew>,
 }
 
 impl Node {
@@ -76,6 +79,7 @@ impl Node {
             fragments: Fragments::default(),
             reasons: Reasons::default(),
             timers: Timers::new(now.mono),
+            skew: None,
         };
         node.tell_peers();
         Ok(node)
@@ -127,7 +131,10 @@ impl Node {
                 Err(error) => core.unreadable(from, error.to_string()),
             },
             Input::Logged { ticket } => self.store.logged(core, ticket),
-            Input::Room(room) => self.store.disk_space.changed(core, room),
+            Input::Room(room) => {
+                self.store.disk_space.changed(core, room);
+                self.store.disk_space.review(core, &self.cluster.map);
+            }
             Input::Usage(usage) => self.with_control(|_, cx| reports::report_usage(cx, usage)),
             Input::Fetched(id, fetched) => self.store.fetched(core, id, fetched),
             Input::Flushed { id, generation } => self.store.flushed(core, id, generation),

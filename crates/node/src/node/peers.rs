@@ -104,7 +104,10 @@ impl Node {
                 let input = multicast::Input::Message { from, message };
                 self.with_tasks(|tasks, cx| tasks.pubsub.step_multicast(cx, input));
             }
-            Message::DiskFull(full) => self.store.disk_space.set_peer(from, full),
+            Message::DiskFull(full) => {
+                self.store.disk_space.set_peer(from, full);
+                self.store.disk_space.review(&self.core, &self.cluster.map);
+            }
             Message::Directory { index, map } => self.learn_map(index, *map),
             Message::Sessions(sessions) => {
                 self.with_tasks(|tasks, cx| tasks.tree.hear_sessions(cx, &sessions))

@@ -1,6 +1,7 @@
 //! Timers, and the work that a node does at fixed intervals.
 
 use super::Node;
+use super::skew::Skew;
 use crate::control::{membership, registration, reports};
 use crate::core::Origin;
 use crate::core::shard_ids::KV;
@@ -107,6 +108,8 @@ impl Node {
             self.tell_peers();
         }
         self.core.note_silence(&self.cluster.map);
+        self.store.disk_space.review(&self.core, &self.cluster.map);
+        self.skew = Skew::measure(&self.core, &self.store);
         let round = self.store.replicas.round();
         self.limit_caches(&round);
         let (tasks, control, mut cx) = self.parts();

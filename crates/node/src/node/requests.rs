@@ -213,6 +213,9 @@ impl Node {
 
     /// Checks a request, and sends it to its shard or queues it for a task that spans shards.
     fn dispatch_to_shards(&mut self, mut request: Request) {
+        if let Some(skew) = self.skew {
+            skew.correct(self.core.now.wall, &mut request.call);
+        }
         let origin = Origin::Client(request.conn, request.seq);
         if self.core.cached.any()
             && let Call::Kv(batch) = &mut request.call

@@ -33,6 +33,7 @@ impl Node {
             leaderless_loading: local.is_some_and(status::is_recovering),
             default_replicas: self.cluster.map.default_replicas(),
             disk_full: self.core.disk_full(),
+            time_ahead_ms: self.skew.map_or(0, |skew| skew.ahead_ms),
             damaged_segments: self.damaged_segments(),
             expiry_lag_ms: {
                 let led = self.store.replicas.values().filter(|replica| replica.leads());
@@ -71,6 +72,11 @@ impl Node {
     /// need the other nodes fail at once then.
     pub fn is_cut_off(&self) -> bool {
         self.router.isolation.is_cut_off()
+    }
+
+    /// Whether full disks make some shard of the services refuse what is not essential.
+    pub fn services_lack_room(&self) -> bool {
+        self.store.disk_space.services_lack_room
     }
 
     /// Whether a node has lately answered this one's heartbeats.
@@ -117,6 +123,7 @@ impl Node {
         }));
         for status in &mut nodes {
             status.live = self.is_live(status.node, now);
+            status.disk_full = self.store.disk_space.is_full(&self.core, status.node);
             status.is_outdated = self.core.roster.is_outdated(status.node);
             status.clock_offset_ms = self.clock_offset_ms(status.node, now);
         }

@@ -4,7 +4,8 @@
 //! disks. So every node tells its peers whether its disk is full, and a leader counts the disks that
 //! have room. What entered a log before that was known, and what frees space (deletes), goes into
 //! the reserve of each node's log, on followers too: if they dropped it, the deletes behind it could
-//! not be committed, and nothing would ever be freed.
+//! not be committed, and nothing would ever be freed. So does what a service calls *essential*: the
+//! leases and records without which it could neither read nor delete.
 //!
 //! A full follower of a leader that has a quorum without it takes entries until its reserve is gone.
 //! Then it drops them, falls behind and is sent a snapshot once it has room. A leader whose own disk
@@ -21,6 +22,9 @@ use crate::core::effect::Room;
 use crate::core::peer::Message;
 use base::{Index, Mono, NodeId, ReplicaId, ShardId};
 use protocols::raft;
+use state::keyspace::sharded::is_system;
+use state::kv::Bucket;
+use state::meta::{ClusterMap, SpanRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -39,6 +43,8 @@ pub(crate) struct DiskSpace {
     flush_at: Mono,
     /// The peers that have reported a full disk.
     full: BTreeSet<NodeId>,
+    /// Whether some shard of the services has no quorum with room.
+    pub services_lack_room: bool,
     /// How many leadership transfers were begun because the disk was full.
     pub transfers: u64,
     /// Where the tree's log here ended when more of it was last refused.
@@ -88,7 +94,18 @@ impl DiskSpace {
         majority(&membership.voters) && majority(&membership.outgoing)
     }
 
-    fn is_full(&self, core: &Core, node: NodeId) -> bool {
+    /// Finds out whether the services can write what is not essential.
+    pub fn review(&mut self, core: &Core, map: &ClusterMap) {
+        let lacks_room = |span: &SpanRecord| {
+            let full = span.copies.values().filter(|(node, _)| self.is_full(core, *node)).count();
+            full > 0 && 2 * full >= span.copies.len()
+        };
+        let is_of_service = |span: &&SpanRecord| is_system(Bucket(span.bucket));
+        self.services_lack_room = (core.disk_full() || !self.full.is_empty())
+            && map.spans.values().filter(is_of_service).any(lacks_room);
+    }
+
+    pub fn is_full(&self, core: &Core, node: NodeId) -> bool {
         if node == core.me { core.disk_full() } else { self.full.contains(&node) }
     }
 

@@ -18,7 +18,7 @@
 //! | files | responsibility |
 //! | --- | --- |
 //! | `store`, `open`, `set`, `status` | the node's replicas, their start, and which of them are idle |
-//! | `rotation` | which of many busy shards propose in a turn |
+//! | `rotation`, `pacing` | which of many shards propose, wake or campaign in a turn |
 //! | `journal`, `flush`, `disk_space` | the write-ahead log, memtables and full disks |
 //! | `scan/`, `snapshot/`, `segments/` | long reads, state transfer, and the files of topics |
 
@@ -40,6 +40,7 @@ mod listings;
 mod member;
 mod multipart;
 mod open;
+mod pacing;
 mod read;
 mod read_order;
 mod rotation;

@@ -5,16 +5,19 @@
 //! to do, and says when it wants to be woken.
 //!
 //! What hangs on the support between nodes is not among that, since heartbeats extend it all the time: when some
-//! ends, all are woken. So they are when something brings their moments nearer, which is rare (another life of a
+//! ends, all are woken, [some at a time](super::pacing). So they are when something brings their moments nearer, which is rare (another life of a
 //! node, other members).
 //!
 //! What is seen to now and then, and not by deadlines, is seen to in *rounds*: of those that rest only some are
 //! in each.
 
+use super::pacing::{Pace, WOKEN_AT_ONCE};
 use crate::core::Core;
-use crate::core::shard_ids::FOUNDING;
+use crate::core::shard_ids::{FOUNDING, is_dynamic};
 use crate::replica::Replica;
 use base::{Mono, ShardId};
+use protocols::raft::Role;
+use state::ShardKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
@@ -31,8 +34,8 @@ pub(crate) struct Replicas {
     transacting: BTreeSet<ShardId>,
     /// Those that rest while requests wait at them.
     waited_at: BTreeSet<ShardId>,
-    /// Those without a leader that is known here.
-    headless: BTreeSet<ShardId>,
+    /// For the shards of buckets, and for those of logs.
+    paces: [Pace; 2],
     /// Those that were woken since the last round.
     woken: BTreeSet<ShardId>,
     /// Where the next round goes on among those that rest.
@@ -65,6 +68,8 @@ impl Replicas {
     }
 
     pub fn insert(&mut self, id: ShardId, shard: Replica) {
+        self.remove(&id);
+        self.paces[class(&shard)].count += 1;
         self.all.insert(id, shard);
         self.get_mut(&id);
     }
@@ -72,14 +77,19 @@ impl Replicas {
     pub fn remove(&mut self, id: &ShardId) -> Option<Replica> {
         let shard = self.all.remove(id)?;
         self.awake.retain(|awake| awake != id);
+        let pace = &mut self.paces[class(&shard)];
         if let Some(at) = shard.wakes_at {
             self.due.remove(&(at, *id));
+            pace.elections.remove(&(at, *id));
         }
+        pace.count -= 1;
+        pace.stirred.remove(id);
+        pace.headless.remove(id);
+        pace.end_campaign(*id);
         self.waited_at.remove(id);
         self.walking.remove(id);
         self.transacting.remove(id);
         self.woken.remove(id);
-        self.headless.remove(id);
         Some(shard)
     }
 
@@ -110,8 +120,23 @@ impl Replicas {
         }
     }
 
+    /// Has all woken soon.
+    pub fn stir(&mut self) {
+        for (id, shard) in &self.all {
+            self.paces[class(shard)].stirred.insert(*id);
+        }
+    }
+
     /// Wakes those whose time has come, and those whose walks have a place now.
-    pub fn wake(&mut self, now: Mono, takes_walks: bool) {
+    pub fn wake(&mut self, core: &Core, takes_walks: bool) {
+        let now = core.now.mono;
+        let [buckets, logs] = &mut self.paces;
+        let budget = core.share_of(WOKEN_AT_ONCE);
+        // More messages would only lengthen the queue in which those of all shards wait.
+        let budget_of_logs = if core.behind { 0 } else { budget };
+        for id in [buckets.take_due(now, budget), logs.take_due(now, budget_of_logs)].concat() {
+            self.get_mut(&id);
+        }
         while let Some((at, id)) = self.due.first().copied()
             && at <= now
         {
@@ -140,9 +165,25 @@ impl Replicas {
         round
     }
 
-    /// How many have no leader that is known here.
-    pub fn headless(&self) -> usize {
-        self.headless.len()
+    /// Runs the Raft timers of those that are awake.
+    pub fn tick(&mut self, core: &mut Core) {
+        let now = core.now.mono;
+        for id in &self.awake {
+            let Some(shard) = self.all.get_mut(id) else { continue };
+            let waits = core.behind && !shard.leads();
+            if waits || shard.member.raft.deadline(core).is_none_or(|at| now < at) {
+                continue;
+            }
+            let lives = |node| node == core.me || core.liveness.supports(node, now).is_some();
+            let patience = match is_dynamic(*id) {
+                true => self.paces[class(shard)].patience(shard.member.leader.is_some_and(lives)),
+                false => 1,
+            };
+            shard.drive(core, |raft, context, effects| {
+                raft.set_patience(patience);
+                raft.step(context, protocols::raft::Input::Tick, effects);
+            });
+        }
     }
 
     /// Those that take part in transactions.
@@ -168,24 +209,31 @@ impl Replicas {
 
     /// Those that have nothing more to do rest.
     pub fn rest(&mut self, core: &Core) {
-        let Replicas { all, awake, due, walking, transacting, waited_at, headless, .. } = self;
+        let Replicas { all, awake, due, walking, transacting, waited_at, paces, .. } = self;
         awake.retain(|id| {
             let Some(shard) = all.get_mut(id) else { return false };
+            let (pace, role) = (&mut paces[class(shard)], shard.member.role);
             match shard.member.leader {
-                None => drop(headless.insert(*id)),
-                Some(_) => drop(headless.remove(id)),
+                None => drop(pace.headless.insert(*id)),
+                Some(_) => drop(pace.headless.remove(id)),
+            }
+            if matches!(role, Role::Follower | Role::Leader) {
+                pace.end_campaign(*id);
             }
             if shard.busy(&core.options) {
                 return true;
             }
             let at = shard.wants_at(core);
-            if shard.wakes_at != at {
-                if let Some(before) = shard.wakes_at {
-                    due.remove(&(before, *id));
-                }
-                shard.wakes_at = at;
+            if let Some(before) = std::mem::replace(&mut shard.wakes_at, at) {
+                due.remove(&(before, *id));
+                pace.elections.remove(&(before, *id));
             }
-            due.extend(at.map(|at| (at, *id)));
+            if let Some(at) = at {
+                let is_election = role == Role::Follower
+                    && is_dynamic(*id)
+                    && shard.member.raft.rests_until(core) == Some(at);
+                if is_election { &mut pace.elections } else { &mut *due }.insert((at, *id));
+            }
             if shard.has_walks() {
                 walking.insert(*id);
             }
@@ -204,6 +252,15 @@ impl Replicas {
 
     /// When the next one wants to be called, or now.
     pub fn deadline(&self, now: Mono) -> Option<Mono> {
-        if self.awake.is_empty() { self.due.first().map(|(at, _)| *at) } else { Some(now) }
+        if !self.awake.is_empty() {
+            return Some(now);
+        }
+        let paced = self.paces.iter().filter_map(|pace| pace.deadline(now));
+        paced.chain(self.due.first().map(|(at, _)| *at)).min()
     }
+}
+
+/// The place of a replica's [`Pace`].
+fn class(shard: &Replica) -> usize {
+    usize::from(shard.data.descriptor.kind == ShardKind::Log)
 }

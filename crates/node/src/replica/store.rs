@@ -25,9 +25,6 @@ use std::collections::BTreeSet;
 use storage::segments::{Done, Job};
 use storage::wal::Record;
 
-/// So many shards can elect their leaders at once within the usual timeout, on a slow machine too.
-const ELECTIONS_AT_ONCE: usize = 200;
-
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Store {
@@ -136,22 +133,12 @@ impl Store {
 
     /// Wakes the replicas whose time has come, and runs their Raft timers.
     pub fn tick(&mut self, core: &mut Core) {
-        let now = core.now.mono;
         if std::mem::take(&mut core.upset) {
-            self.replicas.wake_all();
+            self.replicas.stir();
         }
         self.sender.tick(core, &mut self.scans);
-        self.replicas.wake(now, self.scans.takes_walks(core));
-        let patience = 1 + (self.replicas.headless() / ELECTIONS_AT_ONCE) as u32;
-        self.replicas.each_awake(|replica| {
-            let waits = core.behind && !replica.leads();
-            if !waits && replica.member.raft.deadline(core).is_some_and(|at| at <= now) {
-                replica.drive(core, |raft, context, effects| {
-                    raft.set_patience(patience);
-                    raft.step(context, raft::Input::Tick, effects);
-                });
-            }
-        });
+        self.replicas.wake(core, self.scans.takes_walks(core));
+        self.replicas.tick(core);
     }
 
     /// When [`Store::tick`] has something to do.

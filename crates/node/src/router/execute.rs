@@ -199,12 +199,14 @@ fn list(cx: &Context, ask: &Ask) -> Result<Reply, Failure> {
 
 /// Why a replica cannot take a call now: its disk or its memtables are full, or its log is slow.
 fn overload(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Option<Failure> {
+    let is_essential = call.is_essential();
     let (replica, call, now) = (&cx.store.replicas[&id], call.describe(), cx.core.now.mono);
-    if !cx.store.disk_space.has_room(cx.core, replica) && call.grows() {
+    let grows = || call.grows() && !is_essential;
+    if !cx.store.disk_space.has_room(cx.core, replica) && grows() {
         return Some(Failure::NotDone(NotDone::DiskFull));
     }
     // On a full disk, deletes pass although the memtables are full.
-    let must_wait = cx.core.memtables_full() && (call.grows() || !cx.core.disk_full());
+    let must_wait = cx.core.memtables_full() && (grows() || !cx.core.disk_full());
     // Earlier writes have waited for half of the time that this one has, so it would be answered
     // too late. If it were taken all the same, its client's retries would keep the log overloaded.
     let is_too_late = 2 * replica.delay_ns(now) > until.since(now);

@@ -119,7 +119,7 @@ impl Context<'_> {
 
     /// Sends a step of a transaction.
     pub fn send_step(&mut self, shard: ShardId, until: Mono, step: Step, purpose: Purpose) {
-        self.send(shard, until, Call::TwoPhase { shard, step: Box::new(step) }, purpose);
+        self.send(shard, until, Call::step(shard, step), purpose);
     }
 
     /// Sends a command to the `meta` shard. Whoever needs it done repeats it until the map shows it.

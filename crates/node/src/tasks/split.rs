@@ -236,7 +236,7 @@ impl Splits {
                 cx.send_and_forget(
                     from,
                     cx.core.now.mono + SHORT,
-                    Call::TwoPhase { shard: from, step },
+                    Call::TwoPhase { shard: from, step, is_essential: false },
                 );
             }
             SplitStep::Await | SplitStep::Fill => self.move_pages(cx, to),
@@ -265,7 +265,7 @@ impl Splits {
         step: Step,
         phase: SplitStep,
     ) {
-        self.send(cx, of, shard, Call::TwoPhase { shard, step: Box::new(step) }, phase);
+        self.send(cx, of, shard, Call::step(shard, step), phase);
     }
 
     /// The next pages of large values go; then the rows that tell of them.

@@ -14,7 +14,7 @@ const NAME: TransactionId = TransactionId(7, 7);
 
 /// Whether the shard says yes.
 fn takes(cluster: &mut Cluster, shard: ShardId, step: Step) -> bool {
-    match cluster.call(1, Call::TwoPhase { shard, step: Box::new(step) }) {
+    match cluster.call(1, Call::step(shard, step)) {
         Ok(Reply::Kv(Outcome::Answers(answers))) => answers[0] != kv::Answer::Integer(0),
         other => panic!("{other:?}"),
     }
@@ -192,7 +192,7 @@ fn a_shard_that_was_given_nothing_yet_has_no_keys_after_a_restart_either() {
     cluster.run_until(cluster.now + 3 * SECOND);
     let (shard, step) = (spans(&cluster, 1)[1].shard, Box::new(hold(bucket)));
     assert!(spans(&cluster, 1)[1].leader.is_some());
-    let held = ask(&mut cluster, Call::TwoPhase { shard, step });
+    let held = ask(&mut cluster, Call::TwoPhase { shard, step, is_essential: false });
     assert_eq!(answer(&mut cluster, held), None);
 }
 
@@ -208,7 +208,7 @@ fn keys_that_the_log_gives_away_are_not_written_when_others_come_just_before() {
         for step in [hold(part("x", "y")), away, back, hold(part("k", "l"))] {
             assert!(takes(&mut cluster, shard, step));
         }
-        let step_call = |step| Call::TwoPhase { shard, step: Box::new(step) };
+        let step_call = |step| Call::step(shard, step);
         let calls = [
             (0, step_call(Step::Resolve { name, committed: true })),
             (5, step_call(commit(Vec::new(), Some(part("k", "l"))))),
@@ -267,7 +267,7 @@ fn a_pledge_holds_on_if_the_log_had_no_room_for_its_end() {
         (spans(cluster, 1)[0].shard, Step::Resolve { name: NAME, committed: true });
     pledge_deletion(cluster, (bucket, shard), NAME, "key");
     ask(cluster, Call::Kv(Batch::one(bucket, Op::Add(text("other"), 1))));
-    let refused = ask(cluster, Call::TwoPhase { shard, step: Box::new(settle.clone()) });
+    let refused = ask(cluster, Call::step(shard, settle.clone()));
     assert_eq!(answer(cluster, refused), None);
     let added = ask_for(cluster, bucket, Op::Add(text("key"), 1));
     assert_eq!(answer(cluster, added), None, "it would be undone");
@@ -365,8 +365,7 @@ fn no_sweep_takes_the_pages_of_a_value_that_a_pledge_keeps() {
     let (mut cluster, bucket, shard) = one_shard();
     let (cluster, at) = (&mut cluster, row::place(bucket, b"list"));
     one(cluster, 1, bucket, command(&[&["RPUSH", "list"][..], &["element"; 2_000]].concat()));
-    let held =
-        ask(cluster, Call::TwoPhase { shard, step: Box::new(hold_alone(NAME, bucket, "list")) });
+    let held = ask(cluster, Call::step(shard, hold_alone(NAME, bucket, "list")));
     let Some([_, kv::Answer::Bytes(endless)]) = answers(cluster, held) else { panic!("no row") };
     let (reads, changes) = (Vec::new(), vec![RowChange::Put(at, endless.clone())]);
     takes(cluster, shard, Step::Release { name: NAME });
@@ -531,7 +530,7 @@ fn a_transaction_that_has_ended_does_not_get_the_lock_that_it_waited_for() {
     let (mut cluster, bucket, shard) = one_shard();
     let (cluster, other) = (&mut cluster, TransactionId(8, 8));
     assert!(takes(cluster, shard, hold_alone(other, bucket, "key")));
-    let waits = ask(cluster, Call::TwoPhase { shard, step: Box::new(hold(bucket)) });
+    let waits = ask(cluster, Call::step(shard, hold(bucket)));
     assert_eq!(answer(cluster, waits), None);
     for name in [NAME, other] {
         takes(cluster, shard, Step::Release { name });

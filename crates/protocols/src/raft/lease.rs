@@ -189,11 +189,15 @@ impl Raft {
         let State::Leader(leader) = &self.state else { return };
         let supported = self.lease_until(leader, ctx) > now;
         let since = (!supported).then(|| leader.alone_since.unwrap_or(now));
-        if since.is_some_and(|since| now.since(since) >= self.options.election_ns_max) {
+        if since.is_some_and(|since| now.since(since) >= self.alone_ns_max()) {
             return self.step_down(ctx);
         }
         let State::Leader(leader) = &mut self.state else { return };
         leader.alone_since = since;
+    }
+
+    fn alone_ns_max(&self) -> u64 {
+        self.options.election_ns_max * u64::from(self.patience)
     }
 
     /// When support lapses, when being alone has lasted too long, when to ask again to bind.
@@ -210,7 +214,7 @@ impl Raft {
         } else if until > now {
             if leader.alone_since.is_some() { Some(now) } else { lapses.then_some(until) }
         } else {
-            let over = leader.alone_since.map(|at| Mono(at.0 + self.options.election_ns_max));
+            let over = leader.alone_since.map(|at| Mono(at.0 + self.alone_ns_max()));
             Some(over.unwrap_or(now))
         };
         let binds = leader.progress.values().filter_map(|progress| {

@@ -383,6 +383,7 @@ impl Shared {
             core.turn_timer.over(Part::Node);
             worked = self.now(); // Answers are told as late as they are.
             self.world.metrics.cut_off.set(core.node.is_cut_off().into());
+            self.world.metrics.services_lack_room.set(core.node.services_lack_room().into());
             let version = core.node.map().version();
             crate::version::publish(version, &self.world.metrics, &self.world.directory);
             self.carry_out(core, worked);
@@ -535,6 +536,10 @@ impl Shared {
                 let (core, now) = (self.core.borrow(), self.now());
                 let all = core.gateways.iter().flat_map(|gateway| gateway.unanswered(now));
                 let _ = reply.send(all.filter(|it| core.conns.contains_key(&it.conn)).collect());
+            }
+            Command::Clients(reply) => {
+                let (core, now) = (self.core.borrow(), self.now());
+                let _ = reply.send(core.gateways.iter().map(|it| it.list_clients(now)).collect());
             }
             Command::Purge => {
                 let core = &mut *self.core.borrow_mut();

@@ -3,7 +3,7 @@
 //! A client sends a [`Batch`]: one or more operations that take effect together, or not at all if a
 //! condition fails. A batch of reads never enters the log.
 
-use super::Bucket;
+use super::{Bucket, BucketKind};
 use base::{Bytes, Key, Refusal, ShardId};
 
 /// Operations that take effect together, in order, each seeing what those before it did.
@@ -324,6 +324,9 @@ pub struct Wait {
     pub instead: Vec<Bytes>,
 }
 
+/// What an essential batch says at its end.
+const ESSENTIAL: Answer = Answer::Integer(i64::MIN);
+
 impl Batch {
     /// A batch of one operation.
     pub fn one(bucket: Bucket, op: Op) -> Batch {
@@ -375,6 +378,18 @@ impl Batch {
     pub fn add_salt(&mut self, salt: u64) {
         let bucket = self.ops.first().map_or(Bucket(0), |(bucket, _)| *bucket);
         self.ops.push((bucket, Op::Say(Box::new(Answer::Integer(salt as i64)))));
+    }
+
+    /// Lets the batch use the reserve of a full disk. It has one more answer then, which nobody needs.
+    pub fn make_essential(&mut self) {
+        let bucket = self.ops.first().map_or(Bucket(0), |(bucket, _)| *bucket);
+        self.ops.push((bucket, Op::Say(Box::new(ESSENTIAL))));
+    }
+
+    /// Whether [`Batch::make_essential`] was called last, on a batch of a system bucket.
+    pub fn is_essential(&self) -> bool {
+        matches!(self.ops.last(), Some((bucket, Op::Say(answer)))
+            if bucket.kind() == BucketKind::System && **answer == ESSENTIAL)
     }
 
     /// What [`Batch::add_salt`] was given, or 0.

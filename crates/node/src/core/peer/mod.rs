@@ -143,7 +143,7 @@ pub fn is_heartbeat(body: &[u8]) -> bool {
 pub fn step_in_message(body: Bytes) -> Option<(ShardId, Step)> {
     match Message::decode(body).ok()? {
         Message::Forward {
-            request: Forwarded { call: Call::TwoPhase { shard, step }, .. },
+            request: Forwarded { call: Call::TwoPhase { shard, step, .. }, .. },
             ..
         } => Some((shard, *step)),
         _ => None,
@@ -501,8 +501,8 @@ fn encode_call(call: &Call, out: &mut Writer) {
             out.u8(15);
             step.encode(out);
         }
-        Call::TwoPhase { shard, step } => {
-            out.u8(16);
+        Call::TwoPhase { shard, step, is_essential } => {
+            out.u8(if *is_essential { 24 } else { 16 });
             out.u64(shard.0);
             step.encode(out);
         }
@@ -559,9 +559,10 @@ fn decode_call(r: &mut Reader) -> Result<Call, DecodeError> {
         13 => Call::Tree(Box::new(tree::Call::Sync)),
         14 => Call::Members(Box::new(state::meta::Command::decode(r)?)),
         15 => Call::LeaderlessStep(Box::new(state::leaderless::Step::decode(r)?)),
-        16 => Call::TwoPhase {
+        tag @ (16 | 24) => Call::TwoPhase {
             shard: ShardId(r.u64()?),
             step: Box::new(state::two_phase::Step::decode(r)?),
+            is_essential: tag == 24,
         },
         17 => Call::Mark { shard: ShardId(r.u64()?) },
         18 => Call::Watch(Box::new(Watch::decode(r)?)),
