@@ -64,7 +64,7 @@ async fn count_releases(store: &Store) -> Result<bool, Error> {
         catalog::count(&txn, &released, -1).await?;
         Ok(released.len() == RELEASES_MAX)
     };
-    store.0.db.transact(apply).await
+    store.0.db.essential().transact(apply).await
 }
 
 async fn is_held(store: &Store) -> Result<bool, Error> {

@@ -23,7 +23,7 @@ pub fn register(context: &Context, namespace: &Namespace) {
 }
 
 async fn probe(db: Database, store: Store, redundancy: Redundancy) -> Probed {
-    let names = Probed::of(db.reach(&FILES).await);
+    let names = Probed::of(db.probe(&FILES).await);
     if names != Probed::Working {
         return names;
     }

@@ -61,6 +61,7 @@ impl Broker {
             txn.set(&KAFKA, "cluster_id", stored::encode(id.clone()));
             Ok(id)
         };
-        self.cluster_id.get_or_try_init(|| self.db.transact(choose)).await.cloned()
+        let db = self.db.essential();
+        self.cluster_id.get_or_try_init(|| db.transact(choose)).await.cloned()
     }
 }

@@ -38,8 +38,6 @@ pub(crate) const CHANGES_NOTICED: Duration = Duration::from_millis(150);
 const CHANGED: &str = "changed";
 /// How long the name of a deleted topic is remembered. Logs remember idle producers as long.
 const FORMER_NAME_LASTS: Duration = Duration::from_secs(7 * 24 * 3_600);
-/// How long a deletion is tried before it looks at the reason for its failure.
-const FIRST_TRY: Duration = Duration::from_secs(2);
 /// The longest name, as in Kafka.
 const NAME_BYTES_MAX: usize = 249;
 /// Some fields of a topic are stored like its configuration, which earlier versions carry along.
@@ -408,16 +406,7 @@ impl Catalog {
                 txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
                 Ok((topic, tombstone))
             };
-            let (topic, tombstone) = match self.db.with_timeout(FIRST_TRY).transact(delete).await {
-                Err(Error::Failed(error @ db::Error::NotDone(_))) => {
-                    // A full disk refuses the row of the deleted topic, so the records must go first.
-                    if error.is_disk_full() {
-                        self.db.delete_logs(id.unwrap_or(self.get(name).await?.id)).await?;
-                    }
-                    self.db.transact(delete).await?
-                }
-                result => result?,
-            };
+            let (topic, tombstone) = self.db.essential().transact(delete).await?;
             self.remember(name, None, None);
             self.cache().all = None;
             let noticed_at = self.db.now() + CHANGES_NOTICED;

@@ -180,7 +180,8 @@ impl Offset {
 
 impl Groups {
     pub(crate) fn new(db: Database) -> Groups {
-        Groups { db }
+        // Consumers go on reading on a full disk, and their rows replace each other.
+        Groups { db: db.essential() }
     }
 
     /// A group with the version of its row.

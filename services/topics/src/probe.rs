@@ -34,7 +34,7 @@ pub fn register(context: &Context, topics: &Topics) {
 
 async fn probe(topics: &Topics, rounds: &mut Rounds) -> Result<bool> {
     let db = topics.database();
-    if !db.reach(&TOPICS).await? {
+    if !db.probe(&TOPICS).await? {
         return Ok(false);
     }
     db.reach(&GROUPS).await?;

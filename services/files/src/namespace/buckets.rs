@@ -88,7 +88,7 @@ impl Namespace {
             self.discard_upload(&txn, &Tally::default(), key, &Row::decode(value)?).await?;
             Ok(false)
         };
-        while !self.db.transact(delete).await? {}
+        while !self.db.essential().transact(delete).await? {}
         Ok(())
     }
 
@@ -106,7 +106,7 @@ impl Namespace {
                 Ok::<_, Error>(())
             };
             if age_ms >= TOMBSTONE_MS {
-                self.db.transact(expire).await?;
+                self.db.essential().transact(expire).await?;
             }
         }
         Ok(())
@@ -124,7 +124,7 @@ impl Namespace {
             let Ok(key) = str::from_utf8(&row[heads.len()..]) else { return Ok(false) };
             Versions::load(self, &txn, bucket, key).await?.undo().await.map(|()| true)
         };
-        while self.db.transact(undo_one).await? {}
+        while self.db.essential().transact(undo_one).await? {}
         Ok(())
     }
 
@@ -142,7 +142,7 @@ impl Namespace {
             }
             Ok::<_, Error>(())
         };
-        self.db.transact(undo).await?;
+        self.db.essential().transact(undo).await?;
         Err(Bucket::missing())
     }
 }

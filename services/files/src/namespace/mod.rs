@@ -50,6 +50,11 @@ pub struct Namespace {
 }
 
 impl Namespace {
+    /// The same namespace for deletions, which a full disk must not refuse.
+    pub fn essential(&self) -> Namespace {
+        Namespace { db: self.db.essential(), ..self.clone() }
+    }
+
     /// The cluster's time.
     pub async fn now_ms(&self) -> Result<u64> {
         Ok(self.db.time().await?.as_millis() as u64)

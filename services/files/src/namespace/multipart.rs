@@ -93,7 +93,7 @@ impl Namespace {
             let upload = txn.get(&FILES, name.row()).await?.ok_or_else(no_such_upload)?;
             self.discard_upload(&txn, &tally, name.row(), &Upload::decode(upload)?).await
         };
-        self.transact_in(name.bucket, abort).await
+        self.essential().transact_in(name.bucket, abort).await
     }
 
     /// Turns an upload into an object. Repeating that succeeds while the object is current.

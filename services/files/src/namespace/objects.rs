@@ -332,7 +332,7 @@ impl Namespace {
             }
             Ok::<_, Error>(results)
         };
-        let results = self.transact_in(bucket, delete).await?;
+        let results = self.essential().transact_in(bucket, delete).await?;
         for (Deletion { target, .. }, result) in targets.iter().zip(&results) {
             if target.version.is_none() && matches!(result, Ok(Some(_))) {
                 self.confirm_bucket(bucket, target.key).await?;

@@ -229,7 +229,7 @@ async fn expire_batch(
         }
         Ok(())
     };
-    namespace.transact_in(bucket, expire_all).await
+    namespace.essential().transact_in(bucket, expire_all).await
 }
 
 async fn expire(mut versions: Versions<'_>, due: &Due<'_>, rule: &Rule, now_ms: u64) -> Result<()> {

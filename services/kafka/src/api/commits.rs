@@ -39,7 +39,7 @@ pub async fn commit(call: &Call, request: OffsetCommitRequest) -> OffsetCommitRe
                 Groups::fence(&txn, group, version).await?;
                 Groups::commit_in(&txn, group, offsets).await
             };
-            if is_written(call, group, call.broker.db.transact(commit).await).await? {
+            if is_written(call, group, call.broker.db.essential().transact(commit).await).await? {
                 return Ok(());
             }
         }
@@ -204,7 +204,7 @@ pub(super) async fn timely(call: &Call, claim: Claim) -> Result<Version, Code> {
         return Ok(claim.version);
     }
     call.is_late.store(true, Relaxed);
-    channel::pass_fence(&call.broker.db, claim.fence).await?;
+    channel::pass_fence(&call.broker.db.essential(), claim.fence).await?;
     Err(Code::NOT_COORDINATOR)
 }
 

@@ -240,7 +240,7 @@ impl Coordinator {
         let node = self.peers.node();
         let fence = match last {
             Some(last) if last.node != node && self.may_have_missed(name, last.node).await? => {
-                channel::next_fence(self.db()).await?
+                channel::next_fence(&self.db().essential()).await?
             }
             Some(last) => last.fence,
             None => 0,

@@ -100,11 +100,7 @@ pub(crate) async fn keep_stamp(db: &Database, of: &Partition, until: u64) -> Res
         }
         Ok::<_, Error>(())
     };
-    match db.transact(keep).await {
-        // Deleting records is how a full disk gets room.
-        Err(Error::Failed(error)) if error.is_disk_full() => Ok(()),
-        kept => kept,
-    }
+    db.essential().transact(keep).await
 }
 
 fn key(log: LogId, kind: u8) -> Vec<u8> {

@@ -147,11 +147,7 @@ pub(crate) async fn keep_tombstones(topics: &Topics, log: LogId) -> Result<()> {
         txn.write(&CHECKPOINTS, keep_key(log), Write::set_with_ttl(row, KEEP_FOR));
         Ok::<(), db::Error>(())
     };
-    match topics.database().with_timeout(KEEP_TIMEOUT).transact(keep).await {
-        // A cluster with a full disk must still be able to make a backup.
-        Err(error) if error.is_disk_full() => Ok(()),
-        result => Ok(result?),
-    }
+    Ok(topics.database().essential().with_timeout(KEEP_TIMEOUT).transact(keep).await?)
 }
 
 /// Until when [`keep_tombstones`] is in effect, if it is.

@@ -54,6 +54,8 @@ const GROUP_BYTES_MAX: usize = 244;
 #[derive(Clone, Debug)]
 pub struct Queues {
     topics: Topics,
+    /// Consumers go on receiving on a full disk.
+    db: Database,
     tails: Arc<Mutex<BTreeMap<u128, Weak<Tail>>>>,
 }
 
@@ -124,7 +126,7 @@ impl Progress {
 impl Queues {
     /// The queues on these topics. Keep one for each node.
     pub fn new(topics: &Topics) -> Queues {
-        Queues { topics: topics.clone(), tails: Arc::default() }
+        Queues { topics: topics.clone(), db: topics.database().essential(), tails: Arc::default() }
     }
 
     /// A group's queue. A new group begins with the oldest message, unless it has a start.
@@ -267,7 +269,7 @@ impl Queue {
     }
 
     fn db(&self) -> &Database {
-        self.queues.topics.database()
+        &self.queues.db
     }
 }
 
