@@ -46,6 +46,7 @@ pub struct Client {
     pub steps: Steps,
     pub rows: Mutex<Rows>,
     pub directory: Option<Arc<Directory>>,
+    pub on_deadlock: std::sync::OnceLock<crate::store::DeadlockHook>,
     state: Mutex<State>,
     /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
     epoch: AtomicU64,
@@ -93,6 +94,7 @@ impl Client {
             id: db.random().max(1),
             snapshots: Snapshots::new(db.clone(), Arc::clone(&route), &options, metrics),
             fragments: Fragments::new(metrics),
+            on_deadlock: Default::default(),
             batcher: Batcher::new(metrics),
             steps: Steps::default(),
             rows: Mutex::new(Rows::new(options.cache_bytes)),

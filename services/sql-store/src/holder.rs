@@ -239,6 +239,9 @@ impl Holder {
             };
             std::mem::forget(cancel);
             if matches!(result, Err(Error::Deadlock)) {
+                if let Some(hook) = self.client.on_deadlock.get() {
+                    hook(Arc::clone(&self.client), self.claim().label).await;
+                }
                 Box::pin(self.abandon()).await;
             }
             return result;

@@ -91,6 +91,7 @@ impl<'a> Stager<'a> {
     }
 
     async fn put(&self, chunk: Bytes) -> Result<()> {
+        self.db.check_room()?;
         let index = self.staged.write_chunks + self.staged.event_chunks;
         let key = layout::staged_key(self.holder, index);
         // Writing a chunk twice does no harm.

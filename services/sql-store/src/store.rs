@@ -17,10 +17,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+/// See [`Store::on_deadlock`].
+pub(crate) type DeadlockHook = Box<dyn Fn(Arc<Client>, u64) -> handle::Later<()> + Send + Sync>;
+
 /// A node's access to the data of SQL. It is cheap to clone, and does nothing until it is used.
 #[derive(Clone)]
 pub struct Store {
     client: Arc<Client>,
+    /// The ordinary handle. The client's own is essential, so its commits check for room first.
+    db: Database,
     /// Set once the bucket is known to exist.
     is_used: Arc<AtomicBool>,
 }
@@ -56,6 +61,7 @@ impl Store {
 
     /// A store from its parts. Without `peers`, it must be the only one on its database.
     pub fn new(db: Database, peers: Option<Peers>, options: Options, metrics: &Registry) -> Store {
+        let (ordinary, db) = (db.clone(), db.essential());
         let route = Route::new(db.clone(), peers.clone(), options.clone(), Metrics::new(metrics));
         if let Some(peers) = &peers {
             let route = Arc::clone(&route);
@@ -66,7 +72,7 @@ impl Store {
         }
         let client = Arc::new(Client::new(db, peers, options, route, metrics));
         nodes::serve(&client);
-        Store { client, is_used: Arc::default() }
+        Store { client, db: ordinary, is_used: Arc::default() }
     }
 
     /// Ends its background tasks, as the death of its process would. Later calls fail.
@@ -101,6 +107,16 @@ impl Store {
         fragments::serve(&self.client, run);
     }
 
+    /// Runs `hook` with the label of each session here that loses a deadlock, before its locks go.
+    pub fn on_deadlock(
+        &self,
+        hook: impl Fn(Store, u64) -> handle::Later<()> + Send + Sync + 'static,
+    ) {
+        let (db, is_used) = (self.db.clone(), Arc::clone(&self.is_used));
+        let store = move |client| Store { client, db: db.clone(), is_used: Arc::clone(&is_used) };
+        self.client.on_deadlock.get_or_init(|| Box::new(move |it, label| hook(store(it), label)));
+    }
+
     /// The shards of a range in the order of their keys, as far as this node knows them.
     pub async fn shards(&self, range: &KeyRange) -> Result<Vec<Shard>> {
         fragments::shards(&self.client, range).await
@@ -113,7 +129,7 @@ impl Store {
 
     /// The database that it lies in.
     pub fn database(&self) -> &Database {
-        &self.client.db
+        &self.db
     }
 
     /// A new session, for one connection.
@@ -140,7 +156,8 @@ impl Store {
         if self.database().get(&BUCKET, HEAD).await?.is_none() {
             return Ok(false);
         }
-        self.client.snapshots.take().await.map(|_| true)
+        self.client.snapshots.take().await?;
+        Ok(self.database().probe(&BUCKET).await?)
     }
 
     /// Who holds locks and who waits, in the whole cluster. This starts no manager in an unused
@@ -204,7 +221,7 @@ impl Store {
     /// Deletes the entries of the feed before a sequence number.
     pub fn trim_feed(&self, before: u64) -> Pending<'_, Result<()>> {
         Box::pin(async move {
-            feed::trim(self.database(), before.min(self.indexed().await?.feed_sequence + 1)).await
+            feed::trim(&self.client.db, before.min(self.indexed().await?.feed_sequence + 1)).await
         })
     }
 

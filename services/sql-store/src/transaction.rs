@@ -570,6 +570,9 @@ impl Transaction {
                 bytes += size(&write);
                 some.push(write);
             }
+            if destroys.is_empty() && some.iter().any(|(_, value)| value.is_some()) {
+                client.db.check_room()?;
+            }
             let rows = some.iter().filter(|(key, _)| branch.is_none() && !queue::is_message(key));
             let targets = holder.without_exclusive(rows.map(|it| Target::key(&it.0)).collect())?;
             if !targets.is_empty() || holder.claim().ticket.is_none() {

@@ -111,6 +111,8 @@ pub enum Error {
     Aborted(String),
     /// The cluster did not answer in time. The call had no effect.
     Unavailable(String),
+    /// The disks are full. The call had no effect (1114).
+    DiskFull,
     /// A restore has not finished, so no transaction can begin. The call had no effect.
     Restoring,
     /// The cluster stayed unavailable for so long that the outcome of a commit is not known.
@@ -150,6 +152,7 @@ impl fmt::Display for Error {
             Error::Deadlock => f.write_str("a deadlock was found; run the transaction again"),
             Error::Aborted(why) => write!(f, "{why}; run the transaction again"),
             Error::Unavailable(why) => write!(f, "the cluster is unavailable: {why}"),
+            Error::DiskFull => f.write_str("the disk is full"),
             Error::Restoring => write!(f, "the cluster is unavailable: {UNFINISHED_MESSAGE}"),
             Error::Unknown(why) => write!(f, "the outcome of the commit is unknown: {why}"),
             Error::TooLarge { what, bytes, bytes_max } => {
@@ -168,6 +171,7 @@ impl From<handle::db::Error> for Error {
     fn from(error: handle::db::Error) -> Error {
         match error {
             handle::db::Error::Refused(why) => Error::Internal(why),
+            other if other.is_disk_full() => Error::DiskFull,
             other => Error::Unavailable(other.to_string()),
         }
     }
