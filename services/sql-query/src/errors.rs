@@ -20,6 +20,11 @@ pub fn store_error(error: sql_store::Error) -> Error {
         Store::Unavailable(_) | Store::Restoring => {
             Error::new(1297, format!("Got temporary error: {error}"))
         }
+        Store::DiskFull => Error::new(
+            1114,
+            "The table is full, because the cluster's disks are; drop or truncate a table, purge \
+             the binary logs, or enlarge the disks",
+        ),
         Store::Unknown(_) => Error::new(1180, format!("Got error during COMMIT: {error}")),
         Store::TooLarge { what: "key", .. } => Error::new(1071, format!("Key too long: {error}")),
         Store::TooLarge { what: "value", .. } => {

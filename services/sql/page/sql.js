@@ -1,5 +1,6 @@
 // The SQL tab: databases and tables, a console, the costliest and the slow statements with their plans,
-// sessions, lock waits and replication. All but the slow statements are queries that any client can send.
+// sessions, lock waits and replication. All but the slow statements and the deadlocks are
+// queries that any client can send.
 
 import { button, quoted as shellWord } from "./action.js";
 import { ask, call } from "./api.js";
@@ -10,7 +11,7 @@ import { lookAgain, trouble, view } from "./view.js";
 import { address, facts, heading, here, listing, note, tabs } from "./widgets.js";
 
 const PARTS = {
-  "": "Databases", console: "Console", statements: "Costliest statements", slow: "Slow statements",
+  "": "Databases", console: "Console", statements: "Costliest statements", slow: "Slow statements", deadlocks: "Deadlocks",
   sessions: "Sessions", locks: "Lock waits", replication: "Replication",
 };
 /** The orders of the costliest statements, each with its title and its column. */
@@ -36,6 +37,7 @@ export default function sql(query) {
       case "console": return consoleOf(database);
       case "statements": return query.has("digest") ? statement(query.get("digest"), database) : statements(query);
       case "slow": return slow();
+      case "deadlocks": return deadlocks();
       case "sessions": return sessions(again);
       case "locks": return lockWaits(again);
       case "replication": return replication(resultsOf);
@@ -211,14 +213,26 @@ async function lockWaits(again) {
   ];
 }
 
+const except = (unreachable) => (unreachable.length > 0 ? ` These nodes did not answer: ${unreachable.map((it) => `n${it}`).join(", ")}.` : "");
+
 async function slow() {
-  const { node, statements } = await ask("/v1/sql/slow");
+  const { statements, unreachable } = await ask("/v1/sql/slow");
   const rows = statements.map((it) => [
-    utc(it.started_ms), it.duration_ms, it.rows_examined,
+    utc(it.started_ms), it.duration_ms, it.rows_examined, `n${it.node}`,
     { data: it.user }, { data: it.database ?? "" }, { data: it.text },
   ]);
   return [
-    note(`The newest statements on node ${node} that took longer than long_query_time.`),
-    rows.length > 0 ? table(["started", "ms", "rows examined", "user", "database", "statement"], rows) : note("There are none."),
+    note(`The newest statements that took longer than long_query_time.${except(unreachable)}`),
+    rows.length > 0 ? table(["started", "ms", "rows examined", "node", "user", "database", "statement"], rows) : note("There are none."),
+  ];
+}
+
+async function deadlocks() {
+  const { deadlocks, unreachable } = await ask("/v1/sql/slow");
+  const rows = deadlocks.flatMap(({ time_ms, victim, waiters }) => [victim, ...waiters].map((it) =>
+    [utc(time_ms), it === victim ? "rolled back" : "waited for it", `${it.id}`, { data: it.user }, { data: it.text }]));
+  return [
+    note(`The newest deadlocks.${except(unreachable)}`),
+    rows.length > 0 ? table(["time", "part", "session", "user", "statement"], rows) : note("There are none."),
   ];
 }

@@ -152,7 +152,9 @@ async fn slow(State(api): State<Api>, head: Parts) -> Result<Json<Value>, Denied
     if !access.may_on_server(&access::PROCESS) {
         context.authorize(&caller, &access::PROCESS, access::SERVER)?;
     }
-    Ok(Json(json!({"node": context.node(), "statements": api.engine.statistics.slow()})))
+    let mut lists = json!(api.engine.incidents.gather().await);
+    lists["node"] = context.node().into();
+    Ok(Json(lists))
 }
 
 impl Api {

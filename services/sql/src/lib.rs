@@ -15,9 +15,10 @@
 //! | `access` | checks privileges |
 //! | `restore` | says which rows a restore may replace |
 //! | `commands` | counts statements by their kind |
-//! | `statistics` | counts a node's statements, and lists the slow ones |
+//! | `statistics` | counts a node's statements |
 //! | `redaction` | keeps passwords out of the process list and the slow statements |
 //! | `process` | lists and kills sessions |
+//! | `incidents` | lists the cluster's slow statements and deadlocks |
 //! | `purge` | asks all nodes to free the space of deleted rows |
 //! | `digests` | sums up the cluster's statements by their shape |
 //! | `syntax` | parses the statements that are not queries |
@@ -68,6 +69,7 @@ mod environment;
 mod execution;
 mod forward;
 mod http;
+mod incidents;
 mod information_schema;
 mod listing;
 mod load;

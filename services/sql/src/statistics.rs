@@ -1,17 +1,10 @@
-//! A node's metrics, and its list of slow statements.
+//! A node's metrics.
 
 use crate::commands::Commands;
-use crate::util::locked;
 use kit::metrics::{Counter, Gauge, Histogram, Registry};
-use serde::Serialize;
-use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// How many slow statements a node remembers.
-const SLOW_MAX: usize = 128;
 
 pub struct Statistics {
     pub started: Instant,
@@ -33,18 +26,6 @@ pub struct Statistics {
     /// Deadlocks, lock waits that ran out, and all others.
     errors: [Counter; 3],
     duration: Histogram,
-    slow: Mutex<VecDeque<SlowStatement>>,
-}
-
-/// A statement that took longer than `long_query_time`.
-#[derive(Clone, Serialize)]
-pub struct SlowStatement {
-    pub started_ms: i64,
-    pub duration_ms: u64,
-    pub user: String,
-    pub database: Option<String>,
-    pub rows_examined: u64,
-    pub text: String,
 }
 
 impl Statistics {
@@ -87,7 +68,6 @@ impl Statistics {
             rows_changed: Default::default(),
             timeouts: AtomicU64::new(0),
             sessions_max: AtomicU64::new(0),
-            slow: Mutex::default(),
         }
     }
 
@@ -105,17 +85,5 @@ impl Statistics {
             Some(1205) => lock_timeout.add(1),
             Some(_) => other.add(1),
         }
-    }
-
-    pub fn note_slow(&self, statement: SlowStatement) {
-        self.slow_statements.add(1);
-        let mut slow = locked(&self.slow);
-        slow.truncate(SLOW_MAX - 1);
-        slow.push_front(statement);
-    }
-
-    /// The slow statements, newest first.
-    pub fn slow(&self) -> Vec<SlowStatement> {
-        locked(&self.slow).iter().cloned().collect()
     }
 }

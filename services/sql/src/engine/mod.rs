@@ -8,6 +8,7 @@ pub mod write_counts;
 use self::replication::Replication;
 use crate::catalog::{Cache, Catalog};
 use crate::digests::Digests;
+use crate::incidents::Incidents;
 use crate::process::Processes;
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
@@ -53,6 +54,7 @@ pub struct Engine {
     pub scratch: Scratch,
     pub processes: Arc<Processes>,
     pub statistics: Statistics,
+    pub incidents: Arc<Incidents>,
     pub digests: Arc<Digests>,
     /// The index builds that a task of this node waits for.
     pub watched_builds: Mutex<BTreeSet<(TableId, u32)>>,
@@ -78,6 +80,7 @@ impl Engine {
         spread::serve(&users);
         crate::purge::serve(context);
         Arc::new(Engine {
+            incidents: Incidents::start(&context.peers(), &store, &processes),
             topic_tables: Tables::new(delivery),
             context: context.clone(),
             users,

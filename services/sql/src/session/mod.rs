@@ -38,11 +38,11 @@ use crate::catalog::{Catalog, StoredTable};
 use crate::commands::{Commands, Counted, Counter};
 use crate::digests::{Counts, Execution};
 use crate::engine::Engine;
+use crate::incidents::SlowStatement;
 use crate::process::{self, Process};
 use crate::redaction;
 use crate::results::{Diagnostics, Done};
 use crate::schema::system_tables::is_system_database;
-use crate::statistics::SlowStatement;
 use crate::syntax::cursor::Name;
 use crate::variables::Variables;
 use kit::Caller;
@@ -231,7 +231,9 @@ impl Session {
             self.engine.digests.add(&execution);
         }
         if took > self.variables.slow_after {
-            statistics.note_slow(SlowStatement {
+            statistics.slow_statements.add(1);
+            self.engine.incidents.note_slow(SlowStatement {
+                node: self.engine.context.node(),
                 started_ms: cx.now_micros / 1000,
                 duration_ms: took.as_millis() as u64,
                 user: self.access.user().to_owned(),

@@ -90,6 +90,7 @@ async fn execute(
             }
         }
         Command::Purge(name) => source::purge(store, name).await?,
+        Command::PurgeAll => store.trim_feed(u64::MAX).await.map_err(store_error)?,
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {

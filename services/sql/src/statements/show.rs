@@ -148,6 +148,11 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
         Subject::Engines => {
             Listing::with("Engine,Support,Comment,Transactions,XA,Savepoints", server::engines())
         }
+        Subject::InnodbStatus => {
+            session.access.require_on_server(&access::PROCESS)?;
+            let status = Box::pin(session.engine.incidents.gather()).await.innodb_status();
+            Listing::with("Type,Name,Status:text", vec![row!["InnoDB", "", status]])
+        }
         Subject::Collations => {
             let headings = "Collation,Charset,Id:uint,Default,Compiled,Sortlen:uint,Pad_attribute";
             Listing::with(headings, server::collations())

@@ -23,6 +23,7 @@ pub enum Command {
         fences: bool,
     },
     Purge(String),
+    PurgeAll,
     ShowReplica {
         old_names: bool,
     },
@@ -118,6 +119,8 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         Command::ShowFormerSource
     } else if sees(&["PURGE BINARY LOGS TO", "PURGE MASTER LOGS TO"]) {
         Command::Purge(cursor.string()?)
+    } else if sees(&["PURGE BINARY LOGS BEFORE", "PURGE MASTER LOGS BEFORE"]) {
+        purge_all(cursor)?
     } else if sees(&["SHOW REPLICA STATUS"]) {
         Command::ShowReplica { old_names: false }
     } else if sees(&["SHOW REPLICAS"]) {
@@ -142,6 +145,14 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         return Ok(None);
     };
     Ok(Some(command))
+}
+
+fn purge_all(cursor: &mut Cursor) -> Result<Command> {
+    let parentheses = [Token::LParen, Token::RParen];
+    match cursor.take("NOW") && parentheses.iter().all(|it| cursor.take_token(it)) {
+        true if cursor.is_done() => Ok(Command::PurgeAll),
+        _ => Err(Error::unsupported("PURGE BINARY LOGS BEFORE another time than NOW()")),
+    }
 }
 
 fn show_events(cursor: &mut Cursor) -> Result<Command> {

@@ -44,6 +44,7 @@ pub enum Subject {
     CreateUser(User),
     Privileges,
     Engines,
+    InnodbStatus,
     Collations,
     Charsets,
     /// The stored programs of a kind. Triggers and events are those of one database.
@@ -123,6 +124,8 @@ fn subject(cursor: &mut Cursor, global: bool) -> Result<Subject> {
         Subject::Privileges
     } else if sees(&["ENGINES", "STORAGE ENGINES"]) {
         Subject::Engines
+    } else if sees(&["ENGINE INNODB STATUS"]) {
+        Subject::InnodbStatus
     } else if sees(&["COLLATION"]) {
         Subject::Collations
     } else if sees(&["CHARACTER SET", "CHAR SET", "CHARSET"]) {

@@ -60,6 +60,8 @@ struct Connection {
     idle: Pin<Box<Sleep>>,
     /// Held during a command, and while the session has unfinished work.
     stop_guard: Option<kit::resources::StopGuard>,
+    /// Ends when a planned stop begins.
+    stop: handle::Later<()>,
 }
 
 /// Confirms the login, and serves commands until the connection ends.
@@ -72,6 +74,7 @@ pub async fn run(
 ) {
     let (statements, last_statement_id) = Default::default();
     let idle = Box::pin(sleep(session.variables.idle_timeout()));
+    let client = peer.client.clone();
     let mut connection = Connection {
         packets,
         session,
@@ -82,6 +85,7 @@ pub async fn run(
         last_statement_id,
         idle,
         stop_guard: None,
+        stop: Box::pin(async move { client.until_stop().await }),
     };
     connection.packets.input.charge_to(&connection.session.memory.account);
     connection.ok();
@@ -133,6 +137,7 @@ impl Connection {
             biased;
             read = self.packets.read(variables.packet_max()) => read.map_err(read_error),
             () = &mut self.idle => Err(None),
+            () = &mut self.stop, if self.stop_guard.is_none() => Err(None),
             () = self.session.process.killed() => Err(None),
             why = self.session.memory.account.interrupted() => Err(Some(connection_closed(why))),
         }
@@ -141,6 +146,11 @@ impl Connection {
     async fn dispatch(&mut self, mut fields: Reader) -> Result<()> {
         self.stop_guard = self.stop_guard.take().or_else(|| self.peer.client.delay_stop());
         if self.stop_guard.is_none() {
+            // Pools take a closed connection for a failed ping, but pass on an error.
+            if fields.u8()? == PING {
+                self.session.process.kill(false);
+                return Ok(());
+            }
             return Err(self.fatal(Error::new(1053, "Server shutdown in progress")));
         }
         match fields.u8()? {
