@@ -84,17 +84,18 @@ class Cluster:
 
     numbers = itertools.count()
 
-    def __init__(self, parent: Path, nodes=1):
+    def __init__(self, parent: Path, nodes=1, settings="", prepare=id):
         self.folder = parent / f"cluster-{next(self.numbers)}"
         self.blocks = [FREE_BLOCKS.pop(0) for _ in range(nodes)]
         self.processes = {}
         peers = ", ".join(f'{n + 1} = "{self.address("peer", n)}"' for n in range(nodes))
         cluster = f'[cluster]\nid = "{uuid.uuid4().hex}"\npeers = {{ {peers} }}\n'
-        rest = '[files]\nreserve_bytes = 0\n[storage]\nmemory_bytes = "512 MiB"\n'
-        rest += "[kafka]\ninitial_rebalance_delay_ms = 0\n"
+        rest = "[kafka]\ninitial_rebalance_delay_ms = 0\n[files]\nreserve_bytes = 0\n"
+        rest += '[storage]\nmemory_bytes = "512 MiB"\n' + settings
         for node in range(nodes):
             home = self.folder / str(node)
             home.mkdir(parents=True)
+            prepare(home)
             listen = "".join(f'{name} = "{self.address(name, node)}"\n' for name in LISTENERS)
             own = f'[node]\nid = {node + 1}\ndata = "data"\n[listen]\n{listen}'
             (home / "underpin.toml").write_text(own + cluster + rest)
@@ -132,9 +133,16 @@ class Cluster:
         usage = subprocess.run(["du", "-sk", self.folder], capture_output=True, text=True)
         return int(usage.stdout.split()[0]) * 1024
 
-    def start(self, node):
-        home, words = self.folder / str(node), ["server", "--config", "underpin.toml"]
+    def start(self, node, *flags):
+        home, words = self.folder / str(node), ["server", "--config", "underpin.toml", *flags]
         self.processes[node] = Background(home / "log", *words, cwd=home)
+
+    def restart(self, *flags):
+        """Kills all nodes, and starts them again."""
+        for process in self.processes.values():
+            process.kill()
+        for node in self.processes:
+            self.start(node, *flags)
 
     def port(self, listener, node=0):
         return self.blocks[node] + LISTENERS.index(listener)

@@ -4,6 +4,7 @@
 //! the other changes stay too. So each attempt has less to do, however long the first one took.
 
 use super::catalog::{self, Catalog, Name, PROVISIONAL, Segment, Stream};
+use super::collections::{Collections, Known};
 use super::frames::is_damage;
 use super::layers;
 use super::locked;
@@ -62,6 +63,7 @@ pub struct Archiver<'a> {
     pub tree: Option<Mirror>,
     draft: Catalog,
     packs: Packs<'a>,
+    known: Known,
     /// Those that the draft may lack.
     changes: Changes,
     /// The lost shards that have a base in the draft, and were not lost again.
@@ -101,6 +103,7 @@ impl<'a> Archiver<'a> {
             draft: head.catalog.clone(),
             packs: Packs::new(settings.archive, head.point.number + 1, settings.is_stopped),
             head,
+            known: Known::new(),
             changes: Changes::default(),
             based: BTreeSet::new(),
             resting: BTreeMap::new(),
@@ -147,6 +150,7 @@ impl<'a> Archiver<'a> {
             Name::Series { kind, .. } => hooks.wanted().any(|backup| backup.block_kind == *kind),
             Name::Part { .. } => true,
         });
+        self.known.retain(|name, _| self.draft.contains_key(name));
         let mut progress = Progress::new("saved", None);
         let copied = self.copy(&mut cut, &shards, &mut progress);
         progress.clear();
@@ -277,8 +281,9 @@ impl<'a> Archiver<'a> {
             None => Ok(()),
         };
         let (snapshot, client) = (&mut cut.snapshot, &mut cut.client);
-        let (catalog, packs) = (&mut self.draft, &mut self.packs);
-        let mut copier = Copier { database, snapshot, client, catalog, packs, progress, observe };
+        let (catalog, packs, known) = (&mut self.draft, &mut self.packs, &mut self.known);
+        let mut copier =
+            Copier { database, snapshot, client, catalog, packs, known, progress, observe };
         for (shard, _) in shards.iter().filter(|(_, needs_base)| *needs_base) {
             copier.copy_whole(*shard)?;
             self.based.insert((database, shards::number(*shard)));
@@ -360,7 +365,11 @@ impl<'a> Archiver<'a> {
             let mut runs = stream.segments.windows(FAN_IN).enumerate().skip(is_keys.into());
             let Some((at, run)) = runs.find(|(_, run)| is_run(run)) else { continue };
             let merged = match &name {
-                Name::Keys { database, .. } => layers::merge(&mut self.packs, *database, run),
+                Name::Keys { database, .. } => {
+                    let none = Collections::new();
+                    let known = self.known.get(&name).unwrap_or(&none);
+                    layers::merge(&mut self.packs, *database, run, known)
+                }
                 Name::Series { kind, .. } => series::join(&mut self.packs, *kind, run),
                 Name::Leaderless { .. } | Name::Part { .. } => continue,
             };

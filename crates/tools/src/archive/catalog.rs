@@ -92,6 +92,17 @@ impl Stream {
     }
 }
 
+impl Extent {
+    pub fn start(&self) -> (Pack, u64) {
+        (self.pack, self.offset)
+    }
+
+    /// The offset behind it.
+    pub fn end(&self) -> u64 {
+        self.offset + self.length
+    }
+}
+
 impl Segment {
     /// Appends frames with this size before compression.
     pub fn add(&mut self, extent: Extent, bytes: u64) {

@@ -12,14 +12,16 @@
 //! | `store` | reading, publishing and pruning points |
 //! | `packs` | writing and reading the files with the data |
 //! | `layers`, `series` | a shard's keys, and a service's blocks, from one point to the next |
+//! | `collections` | the unchanged pieces of a large collection |
 //! | `tracker`, `shards` | which keys have changed, and copying those |
 //! | `archiver` | making one point |
-//! | `metrics`, `status`, `run` | `archive run` |
+//! | `metrics`, `status`, `scrub`, `run` | `archive run` |
 //! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
 //! | `transactions` | listing transactions, and restoring to just before one |
 
 mod archiver;
 mod catalog;
+mod collections;
 pub(crate) mod frames;
 mod inspect;
 mod layers;
@@ -30,6 +32,7 @@ mod point;
 mod restore;
 mod run;
 mod s3;
+mod scrub;
 mod series;
 mod shards;
 mod status;
@@ -42,6 +45,7 @@ mod transactions;
 pub use inspect::{list, verify};
 pub use restore::restore;
 pub use run::run;
+pub use status::forget;
 pub use transactions::{Scan, TakeRow, TakeTransaction, TransactionLog};
 
 use crate::backup::{ConnectArgs, Only};
@@ -67,6 +71,9 @@ pub struct Run {
     /// How far back a restore must be possible; older points are deleted [default: all stay]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     keep: Option<Duration>,
+    /// How often all files of the newest point are read and checked, in the background
+    #[arg(long, value_name = "TIME", default_value = "1d", value_parser = duration)]
+    verify_every: Duration,
     /// Bring the archive up to date, and exit
     #[arg(long)]
     once: bool,
@@ -132,6 +139,15 @@ pub struct List {
 pub struct Verify {
     #[command(flatten)]
     location: LocationArgs,
+}
+
+/// Stop the cluster's warnings about an archive that is no longer written; its files stay
+#[derive(Debug, clap::Args)]
+pub struct Forget {
+    /// The location, as `underpin status` shows it
+    location: String,
+    #[command(flatten)]
+    connect: cmdline::connect::Connect,
 }
 
 /// Where an archive is.

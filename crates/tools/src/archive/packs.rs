@@ -16,6 +16,7 @@ const PACK_BYTES: usize = 8 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     Keys,
+    Collections,
     Parts,
     Series(u8),
 }
@@ -35,10 +36,12 @@ pub struct Packs<'a> {
 pub struct Frames<'a> {
     archive: &'a Archive,
     extents: VecDeque<Extent>,
-    /// With the offset at which the rest of the extent ends.
-    current: Option<(Framer, u64, Bytes)>,
+    /// With its extent, and the rest of that.
+    current: Option<(Framer, Extent, Bytes)>,
     /// The pack of the last frame.
     name: String,
+    /// Where the last frame lies.
+    pub last: Option<Extent>,
 }
 
 pub fn file_name(pack: Pack) -> String {
@@ -109,16 +112,23 @@ impl<'a> Frames<'a> {
             extents: extents.into_iter().collect(),
             current: None,
             name: String::new(),
+            last: None,
         }
     }
 
     /// The next frame's body.
     pub fn next(&mut self) -> Result<Option<Bytes>, Failed> {
         loop {
-            if let Some((framer, end, rest)) = self.current.as_mut().filter(|it| !it.2.is_empty()) {
-                return framer.read(*end - rest.len() as u64, rest).map(Some);
+            if let Some((framer, extent, rest)) =
+                self.current.as_mut().filter(|it| !it.2.is_empty())
+            {
+                let offset = extent.end() - rest.len() as u64;
+                let body = framer.read(offset, rest)?;
+                let length = extent.end() - rest.len() as u64 - offset;
+                self.last = Some(Extent { pack: extent.pack, offset, length });
+                return Ok(Some(body));
             }
-            let Some(Extent { pack, offset, length }) = self.extents.pop_front() else {
+            let Some(extent @ Extent { pack, offset, length }) = self.extents.pop_front() else {
                 return Ok(None);
             };
             self.name = file_name(pack);
@@ -127,7 +137,7 @@ impl<'a> Frames<'a> {
             if bytes.len() as u64 != length {
                 return Err(self.damaged("it ends too early"));
             }
-            self.current = Some((framer(self.archive, pack), offset + length, bytes));
+            self.current = Some((framer(self.archive, pack), extent, bytes));
         }
     }
 

@@ -8,18 +8,19 @@ use super::frames::{Secret, is_damage};
 use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
+use super::scrub::Scrub;
 use super::status::Status;
 use super::store::{Archive, State};
 use super::{Run, show_time};
 use crate::backup::lease::Lease;
 use crate::backup::mirror::Mirror;
 use crate::backup::tree::{Access, upgrade};
-use crate::backup::{Hooks, buckets, cluster_id, now_ms, transact};
+use crate::backup::{Hooks, buckets, clock, cluster_id, now_ms, transact};
 use client::{Client, Command};
 use cmdline::Done;
 use cmdline::signals::{self, Hangups};
 use kit::cli::report::{Exit, Failed, print, put, say};
-use kit::cli::units::size;
+use kit::cli::units::{duration, size};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex};
@@ -54,6 +55,8 @@ struct Runner<'a> {
     is_pruning_due: bool,
     /// When this archiver last found all files that it builds on.
     listed_at: Option<Instant>,
+    scrub: Scrub,
+    has_wrong_clock: bool,
 }
 
 /// Runs until it is told to stop.
@@ -84,7 +87,7 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
     signals::watch(sender, Hangups::AsInherited, move || flag.store(true, Ordering::Relaxed))?;
     let lease = Lease::start(buckets::open_own(&options)?, &id, LEASE)?;
     let (client, last_key) = (buckets::open_own(&options)?, format!("last/{id}"));
-    let status = Status::new(&id, &lease.owner, &archive.name, args.every);
+    let status = Status::new(&id, &lease.owner, &archive.name, args);
     let (with_users, keep) = (!args.connect.without_users, args.keep);
     let (archive, is_stopped) = (&archive, &*is_stopped);
     let settings = &Settings { archive, options, hooks, cluster, with_users, keep, is_stopped };
@@ -103,6 +106,8 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         wants_new_base,
         is_pruning_due,
         listed_at: None,
+        scrub: Scrub::new(args.verify_every),
+        has_wrong_clock: false,
     };
     if args.once { runner.run_once() } else { runner.run() }
 }
@@ -203,14 +208,43 @@ impl Runner<'_> {
         self.settings.is_stopped.load(Ordering::Relaxed)
     }
 
+    /// Verifies files meanwhile, and returns early if one is damaged.
     fn wait(&mut self, until: Instant) {
-        while let Some(left) = until.checked_duration_since(Instant::now())
-            && !self.is_stopped()
-            && self.signals.recv_timeout(left.min(TICK)).is_err()
-        {
+        while !self.is_stopped() {
+            let archiver = self.archiver.as_mut().filter(|it| it.1 == self.lease.term());
+            let due =
+                archiver.as_ref().filter(|it| it.0.head.point.id != 0).map(|_| self.scrub.due());
+            let head = archiver.map(|(archiver, _)| &archiver.head);
+            if let Some(flaw) = head.and_then(|head| self.scrub.step(self.settings.archive, head)) {
+                return self.give_up_base(&flaw);
+            }
+            let Some(left) = until.checked_duration_since(Instant::now()) else { return };
+            let pause = due.map_or(TICK, |due| due.saturating_duration_since(Instant::now()));
+            if self.signals.recv_timeout(left.min(pause).min(TICK)).is_ok() {
+                return;
+            }
             let tree = self.archiver.as_mut().and_then(|(archiver, _)| archiver.tree.as_mut());
-            tree.into_iter().for_each(Mirror::keep);
+            tree.into_iter().filter(|_| !pause.is_zero()).for_each(Mirror::keep);
         }
+    }
+
+    /// The next point will need no earlier file.
+    fn give_up_base(&mut self, flaw: &str) {
+        (self.archiver, self.wants_new_base) = (None, true);
+        locked(&self.metrics).failures += 1;
+        say(&format!("warning: {flaw}, so earlier points are damaged; everything is copied again"));
+        self.status.set_damage(flaw);
+        self.store_status();
+    }
+
+    /// Points have the cluster's time, whatever this machine's clock says.
+    fn follow_clock(&mut self) -> Done {
+        let ahead_ms = clock::follow(&mut self.client)?;
+        if !std::mem::replace(&mut self.has_wrong_clock, ahead_ms != 0) && ahead_ms != 0 {
+            let by = duration(ahead_ms.unsigned_abs());
+            say(&format!("warning: this machine's clock differs from the cluster's by {by}"));
+        }
+        Ok(())
     }
 
     /// Takes a step, and tells the cluster how it went.
@@ -233,6 +267,7 @@ impl Runner<'_> {
 
     /// Makes a point if anything has changed, and prunes.
     fn step(&mut self, term: u64) -> Done {
+        self.follow_clock()?;
         self.take_over(term)?;
         let head = &self.archiver.as_ref().expect("it has just taken over").0.head.point;
         if !follows(&mut self.client, &self.last_key, head, None)? {
@@ -294,16 +329,16 @@ impl Runner<'_> {
             let what = format!("{missing} has disappeared since it was written");
             return Err(Failed::new(Exit::Unavailable, what));
         }
-        locked(&self.metrics).failures += 1;
-        say(&format!(
-            "warning: {missing} is missing, so earlier points are damaged; everything is copied again"
-        ));
+        self.give_up_base(&format!("{missing} is missing"));
         self.step(term)
     }
 
     fn prune(&mut self) -> Done {
         let Some(keep) = self.args.keep.filter(|_| self.is_pruning_due) else { return Ok(()) };
-        self.settings.archive.prune(now_ms().saturating_sub(keep.as_millis() as u64))?;
+        // A point goes only if it is old both by the cluster's clocks and by this machine's.
+        self.settings
+            .archive
+            .prune(now_ms().min(clock::own_ms()).saturating_sub(keep.as_millis() as u64))?;
         self.is_pruning_due = false;
         Ok(())
     }
@@ -339,6 +374,7 @@ impl Runner<'_> {
                     .map(drop)
                     .or_else(|it| if is_damage(&it) { Ok(()) } else { Err(it) })?;
                 say(&format!("warning: {}; everything is copied again", failed.what));
+                self.status.set_damage(&failed.what);
                 after(0)
             }
             Some(Err(failed)) => return Err(failed),

@@ -4,7 +4,8 @@
 //! the archive notes the first and the last key that it has ever saved of it. These *hulls* tell where
 //! to look first. A key that was deleted lies within the hull of the shard that had it.
 
-use super::catalog::{Catalog, Name, Segment, Stream};
+use super::catalog::{Catalog, Name, Stream};
+use super::collections::Known;
 use super::layers::LayerWriter;
 use super::packs::Packs;
 use super::tracker::Hint;
@@ -34,6 +35,7 @@ pub struct Copier<'a, 'b> {
     pub client: &'a mut Client,
     pub catalog: &'a mut Catalog,
     pub packs: &'a mut Packs<'b>,
+    pub known: &'a mut Known,
     pub progress: &'a mut Progress,
     /// It is shown every entry.
     pub observe: &'a mut dyn FnMut(&Key) -> Result<(), Failed>,
@@ -80,11 +82,12 @@ pub fn is_outgrown(stream: &Stream) -> bool {
 impl Copier<'_, '_> {
     /// Gives a shard a new base.
     pub fn copy_whole(&mut self, shard: Shard) -> Result<(), Failed> {
-        let (mut lane, of) = (self.lane(shard, true), (shard, self.database as u16));
-        lane.hull = None;
+        let layer = Some(LayerWriter::new(self.database, Vec::new(), <_>::default()));
+        let (mut lane, of) =
+            (Lane { shard, hull: None, added: None, layer }, (shard, self.database as u16));
         let Copier { snapshot, client, packs, progress, observe, .. } = self;
         snapshot.copy(client, of, &mut |key| lane.push(of.1, key, packs, progress, observe))?;
-        self.finish(lane, Vec::new())
+        self.finish(lane)
     }
 
     /// Adds a layer to those shards that have changed. Each comes with whether its base is new.
@@ -112,9 +115,15 @@ impl Copier<'_, '_> {
             }
         }
         self.copy_batch(&mut lanes, batch)?;
-        for lane in lanes.into_iter().filter(|lane| lane.added.is_some()) {
-            let earlier = self.catalog[&self.name(lane.shard)].segments.clone();
-            self.finish(lane, earlier)?;
+        for lane in lanes {
+            match (&lane.added, &lane.layer) {
+                (Some(_), _) => self.finish(lane)?,
+                (None, Some(_)) => {
+                    let known = lane.layer.map(LayerWriter::abandon).unwrap_or_default();
+                    self.known.insert(self.name(lane.shard), known);
+                }
+                (None, None) => {}
+            }
         }
         Ok(())
     }
@@ -168,18 +177,20 @@ impl Copier<'_, '_> {
         Name::Keys { database: self.database, shard: number(shard) }
     }
 
-    fn lane(&self, shard: Shard, is_written: bool) -> Lane {
-        let hull = self.catalog.get(&self.name(shard)).and_then(|stream| hull(stream));
-        Lane {
-            shard,
-            hull,
-            added: None,
-            layer: is_written.then(|| LayerWriter::new(self.database)),
-        }
+    fn lane(&mut self, shard: Shard, is_written: bool) -> Lane {
+        let name = self.name(shard);
+        let stream = self.catalog.get(&name);
+        let layer = is_written.then(|| {
+            let earlier = stream.map(|it| it.segments.clone()).unwrap_or_default();
+            LayerWriter::new(self.database, earlier, self.known.remove(&name).unwrap_or_default())
+        });
+        Lane { shard, hull: stream.and_then(|stream| hull(stream)), added: None, layer }
     }
 
-    fn finish(&mut self, lane: Lane, mut segments: Vec<Segment>) -> Result<(), Failed> {
-        segments.extend(lane.layer.map(|layer| layer.finish(self.packs)).transpose()?);
+    fn finish(&mut self, lane: Lane) -> Result<(), Failed> {
+        let Some(layer) = lane.layer else { return Ok(()) };
+        let (segments, known) = layer.finish(self.packs)?;
+        self.known.insert(self.name(lane.shard), known);
         let ends = || lane.hull.iter().chain(&lane.added).flat_map(|it| [it.start(), it.end()]);
         let mut note = Writer::new();
         ends().min().into_iter().chain(ends().max()).for_each(|place| note.blob(place));

@@ -9,6 +9,7 @@ use super::{LocationArgs, packs, show_time};
 use kit::cli::report::{Exit, Failed, say};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 
 /// Says whose archive it is. Only a writer needs it.
 const LABEL: &str = "archive.json";
@@ -21,6 +22,7 @@ pub struct Archive {
     pub secret: Option<Secret>,
     /// The location as the user has named it.
     pub name: String,
+    pub bookmarks: Mutex<super::layers::Bookmarks>,
 }
 
 /// A point with all its streams.
@@ -67,7 +69,7 @@ impl Archive {
             }
         };
         let secret = args.key_file.as_deref().map(Secret::read).transpose()?;
-        Ok(Archive { location, secret, name })
+        Ok(Archive { location, secret, name, bookmarks: Mutex::default() })
     }
 
     /// Creates the archive for a cluster, or checks that it is that cluster's. Returns its id.

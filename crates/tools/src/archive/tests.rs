@@ -1,5 +1,6 @@
 use super::LocationArgs;
 use super::catalog::{self, Catalog, Name, Segment, Stream};
+use super::collections::Collections;
 use super::layers::{self, LayerWriter, Merge};
 use super::location::{Directory, Location, rename_to_new};
 use super::packs::Packs;
@@ -38,19 +39,27 @@ fn layers_read_like_a_map_however_they_are_merged() {
                 Vec::from_iter(kinds[random.below(3) as usize].iter().map(entry)),
             );
         }
-        let mut layer = LayerWriter::new(0);
+        let mut layer = LayerWriter::new(0, all, Collections::new());
         changes.values().flatten().for_each(|key| layer.push(&mut packs, key.clone()).unwrap());
-        all.push(layer.finish(&mut packs).unwrap());
+        all = layer.finish(&mut packs).unwrap().0;
         packs.flush().unwrap();
         if round % 5 == 4 {
             let newest = all.split_off(all.len() - 3);
-            all.push(layers::merge(&mut packs, 0, &newest).unwrap());
+            all.push(layers::merge(&mut packs, 0, &newest, &Collections::new()).unwrap());
             packs.flush().unwrap();
         }
         model.extend(changes);
         let mut merge = Merge::new(&archive, 0, &all);
         let found = Vec::from_iter(std::iter::from_fn(|| merge.next().unwrap()));
         assert_eq!(found, Vec::from_iter(model.values().flatten().cloned()));
+        // The second read of each place finds the bookmarks of the first.
+        for start in model.keys().chain(model.keys()) {
+            let mut merge = Merge::near(&archive, 0, &all, start);
+            let found = std::iter::from_fn(|| merge.next().unwrap());
+            let found = Vec::from_iter(found.filter(|it| place(0, &it.key) >= *start));
+            let expected = model.range(start.clone()..).flat_map(|it| it.1).cloned();
+            assert_eq!(found, Vec::from_iter(expected));
+        }
     }
 }
 

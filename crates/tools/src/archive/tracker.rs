@@ -294,7 +294,7 @@ impl Watch {
             let options = Options { endpoints: vec![endpoint.clone()], ..self.options.clone() };
             ask(&mut Client::new(options), self.database, Some(after)).ok()
         };
-        others.filter_map(ask).find(|seen| !seen.has_gap)
+        others.filter(|it| !self.options.is_silent(it)).filter_map(ask).find(|seen| !seen.has_gap)
     }
 }
 

@@ -211,7 +211,7 @@ fn scan(
         open.sort_by(|a, b| b.0.key.cmp(&a.0.key));
         let is_next = |start: &Bytes| open.last().is_none_or(|it| *start <= place(&it.0.key));
         let mut merge = if let Some((_, stream)) = waiting.pop_if(|it| is_next(&it.0)) {
-            Merge::new(archive, database, &stream.segments)
+            Merge::near(archive, database, &stream.segments, &from)
         } else if let Some((key, merge)) = open.pop().filter(|it| it.0.key[..] < *keys.end) {
             if key.kind == STRING && key.key[..] >= *keys.start {
                 take(key.key, key.value)?;

@@ -11,6 +11,7 @@ mod batches;
 pub(crate) mod buckets;
 mod cipher;
 mod claim;
+pub(crate) mod clock;
 mod concurrent;
 pub(crate) mod cut;
 pub(crate) mod file;
@@ -44,6 +45,7 @@ mod users;
 use crate::archive::frames::Secret;
 pub(crate) use claim::transact;
 use client::{Client, Command, Options};
+pub(crate) use clock::now_ms;
 use cmdline::Done;
 use cmdline::connect::{Connect, listener_port};
 use cmdline::progress::Progress;
@@ -61,7 +63,7 @@ use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The least time that a request gets. An election may take its time; a backup need not end for it.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -167,7 +169,12 @@ impl ConnectArgs {
                     port => Some(at(endpoint, port.ok().flatten().unwrap_or(2181))),
                 }
             };
-            endpoints = options.endpoints.iter().filter_map(ask).collect();
+            endpoints = options
+                .endpoints
+                .iter()
+                .filter(|it| !options.is_silent(it))
+                .filter_map(ask)
+                .collect();
             endpoints.dedup();
         }
         let mut proofs = self.auth.clone();
@@ -274,11 +281,6 @@ pub(crate) fn cluster_id(client: &mut Client) -> Result<String, Failed> {
         answer.text().and_then(|text| serde_json::from_str(text).ok());
     let cluster = status.as_ref().and_then(|status| status["cluster"].as_str());
     Ok(cluster.unwrap_or_default().to_owned())
-}
-
-/// This machine's time, in milliseconds since the Unix epoch.
-pub(crate) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 fn head(client: &mut Client) -> Result<Part, Failed> {
