@@ -52,3 +52,16 @@ tests:
             exp_annotations:
               summary: "The newest point of the archive a is more than five minutes old"
               description: "The archiver is down, cannot write, or is copying large shards. Its log says which."
+  - name: one certificate has a week left, and another a year
+    interval: 1m
+    input_series:
+      - { series: 'underpin_certificate_expiry_timestamp_seconds{node="n1",file="a"}', values: 604800x5 }
+      - { series: 'underpin_certificate_expiry_timestamp_seconds{node="n1",file="b"}', values: 31536000x5 }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: UnderpinCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, node: n1, file: a }
+            exp_annotations:
+              summary: "A certificate in a on n1 expires within two weeks"
+              description: "Replace the file. The node loads it without a restart."

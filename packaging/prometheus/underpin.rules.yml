@@ -106,6 +106,26 @@ groups:
         annotations:
           summary: "The clocks of {{ $labels.node }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}"
           description: "Nothing is lost by that, but ids and ends of keys follow the clocks of most nodes. Look after NTP."
+      - alert: UnderpinTimeAhead
+        expr: max(underpin_time_ahead_seconds) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster's time is {{ $value | humanizeDuration }} ahead of its clocks"
+          description: "Check the clocks. `underpin status` says how long it will last."
+      - alert: UnderpinCertificateExpires
+        expr: underpin_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate in {{ $labels.file }} on {{ $labels.node }} expires within two weeks"
+          description: "Replace the file. The node loads it without a restart."
+      - alert: UnderpinArchiveTroubled
+        expr: max by (location) (underpin_archive_troubled) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive {{ $labels.location }} is broken"
+          description: "`underpin status` shows the reason."
       - alert: UnderpinConnectionsRefused
         expr: >
           increase(underpin_client_connections_refused_total[5m]) > 0

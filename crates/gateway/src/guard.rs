@@ -22,6 +22,8 @@ pub struct Policy {
     pub audit: bool,
     /// Whether the audit log also records the services' writes of data. Default: no.
     pub audit_service_writes: bool,
+    /// Whether it leaves out allowed writes of keys and of the tree. Default: no.
+    pub audit_skips_key_writes: bool,
     /// What slows down the guessing of passwords. Default: nothing.
     pub throttle: Option<Arc<Throttle>>,
     /// Whether every client needs a password or a certificate. Default: no.

@@ -26,3 +26,5 @@ pub mod tls;
 pub mod users;
 
 pub use address::Address;
+
+pub use users::audit::Audit;

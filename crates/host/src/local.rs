@@ -17,9 +17,7 @@ use kit::cli::report::{Exit, Failed};
 use kit::secrets::{Keys, Secrets};
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
 use std::net::{SocketAddr, TcpListener};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -63,9 +61,9 @@ pub struct Setup {
     /// Proxies, the keys for secrets, and logins over HTTP.
     pub security: Security,
     /// Where it is written who does what.
-    pub audit: Option<PathBuf>,
-    /// Whether that includes the services' writes of data.
-    pub audit_service_writes: bool,
+    pub audit: Option<users::audit::Audit>,
+    /// The files of all its certificates, whose expiry it watches.
+    pub certificates: Vec<PathBuf>,
     /// Who takes the steps of traced requests.
     pub traces: Option<SyncSender<Vec<Span>>>,
     /// How ZooKeeper's clients are served; port and seed are the node's.
@@ -188,7 +186,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let policy = Policy {
         book: Some(Arc::clone(&book)),
         audit: setup.audit.is_some(),
-        audit_service_writes: setup.audit.is_some() && setup.audit_service_writes,
+        audit_service_writes: setup.audit.as_ref().is_some_and(|it| it.service_writes),
+        audit_skips_key_writes: setup.audit.as_ref().is_some_and(|it| !it.key_writes),
         throttle: Some(users::throttle()),
         required: setup.login_required,
     };
@@ -207,11 +206,12 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             || proxies.tls("http").exist(),
         metrics_need_login,
         sessions: Some(Arc::new(sessions)),
+        certificates: Some(Arc::new(tls::CertificateFiles(setup.certificates))),
         ..web::Options::default()
     };
-    let audit = setup.audit.as_ref().map(|path| {
-        let opened = OpenOptions::new().create(true).append(true).mode(0o600).open(path);
-        opened.map_err(|error| Failed::file("write", path, &error))
+    let audit = setup.audit.as_ref().map(|audit| {
+        let opened = users::audit::AuditFile::open(audit.clone());
+        opened.map_err(|error| Failed::file("write", &audit.path, &error))
     });
     let audit = audit.transpose()?;
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));

@@ -12,11 +12,11 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const OUTAGES_SHOWN: usize = 5;
 
-/// The node's report. There is none if it sends no probes, or if its HTTP port is out of reach.
-pub fn ask(options: Options, endpoint: &str) -> Option<Value> {
+/// Gets JSON from a node's HTTP port, unless that is out of reach or refuses.
+pub fn asker(options: Options, endpoint: &str) -> impl Fn(&str) -> Option<Value> + use<> {
     let options = Options { endpoints: vec![endpoint.into()], timeout: TIMEOUT, ..options };
-    let answer = Session::new(options).json("GET", "/v1/availability", None, Duration::ZERO);
-    answer.ok()?.json().ok()
+    let session = Session::new(options);
+    move |path| session.json("GET", path, None, Duration::ZERO).ok()?.json().ok()
 }
 
 /// The windows and the newest outages. Shares are rounded down, so that no outage disappears.

@@ -91,6 +91,7 @@ enum ArchiveVerb {
     Restore(WithBackupHooks<archive::Restore>),
     List(archive::List),
     Verify(archive::Verify),
+    Forget(archive::Forget),
 }
 
 /// How an archive's commands read the transactions of SQL.
@@ -172,6 +173,7 @@ fn run(noun: Noun) -> Done {
                 archive::restore(&args, &hooks, dev::with_temporary_node, &BINLOG)
             }
             ArchiveVerb::List(args) => archive::list(&args, &all_backup_hooks(), &BINLOG),
+            ArchiveVerb::Forget(args) => archive::forget(&args),
             ArchiveVerb::Verify(args) => archive::verify(&args, &all_backup_hooks()),
         },
         Noun::Import(args) => import::run(&args),

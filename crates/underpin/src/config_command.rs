@@ -117,7 +117,9 @@ fn file_problems(config: &Config) -> Vec<Problem> {
                 .push(problem.help("correct the path; `underpin cert create` makes such files"));
         }
     }
-    let folder = config.audit.as_ref().and_then(|file| file.parent());
+    let folder = config.audit.as_ref().and_then(|audit| audit.path.parent());
+    // The data directory is made later.
+    let folder = folder.filter(|folder| *folder != config.data);
     if let Some(folder) = folder.filter(|it| !it.as_os_str().is_empty() && !it.is_dir()) {
         let what = format!("`audit.file` is in {}, which does not exist", folder.display());
         problems.push(Problem::new(what).help("create the directory, or correct the path"));

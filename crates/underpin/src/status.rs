@@ -7,6 +7,7 @@ use crate::node_command::state;
 use crate::report::{Exit, Failed, put};
 use crate::table::Table;
 use client::{Client, Command};
+pub use kit::cli::units::duration;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -31,6 +32,9 @@ enum Output {
 /// How long a shard may be without a leader before that is told: longer than an election.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
 
+/// Each of thousands of shards can have a problem. The worst come first.
+const PROBLEMS_MAX: usize = 10;
+
 /// Carries it out.
 pub fn run(args: &Args) -> Done {
     let mut client = args.connect.client(0)?;
@@ -44,8 +48,12 @@ pub fn run(args: &Args) -> Done {
         }
         std::thread::sleep(Duration::from_millis(100));
     };
-    if let Some(report) = availability::ask(args.connect.options(0)?, client.endpoint()) {
-        status["availability"] = report;
+    let ask = availability::asker(args.connect.options(0)?, client.endpoint());
+    if let Some(mut brief) = ask(&format!("/v1/status?brief&after={}", u64::MAX)) {
+        status["problems"] = brief["problems"].take();
+        if let Some(report) = ask("/v1/availability") {
+            status["availability"] = report;
+        }
     }
     match args.output {
         Output::Json => put(&status.to_string())?,
@@ -106,6 +114,7 @@ fn text(status: &Value) -> String {
     if status["disk_full"] == true {
         out.push_str("Disk     full: writes are refused until some is free\n");
     }
+    out.push_str(&problems(status));
     if let upgrade @ Value::Object(_) = &status["upgrade"] {
         let (what, help) = (word(&upgrade["what"]), word(&upgrade["do"]));
         out.push_str(&format!("Upgrade  {what}\n         {help}\n"));
@@ -121,6 +130,23 @@ fn text(status: &Value) -> String {
     out.push_str(&replicas(status));
     if let Some(report) = status.get("availability") {
         out.push_str(&format!("\n{}", availability::text(report)));
+    }
+    out
+}
+
+/// What the node's HTTP port has named, but for the upgrade, which has a line of its own.
+fn problems(status: &Value) -> String {
+    let Some(all) = status["problems"].as_array() else {
+        return "Problems unknown, since the node's HTTP port is out of reach\n".to_owned();
+    };
+    let all = Vec::from_iter(all.iter().filter(|it| it["what"] != status["upgrade"]["what"]));
+    // An archiver's words are among them.
+    let plain = |text: &Value| word(text).replace(char::is_control, " ");
+    let lines =
+        |it: &&Value| format!("Problem  {}\n         {}\n", plain(&it["what"]), plain(&it["do"]));
+    let mut out = String::from_iter(all.iter().take(PROBLEMS_MAX).map(lines));
+    if all.len() > PROBLEMS_MAX {
+        out.push_str(&format!("         and {} more problems\n", all.len() - PROBLEMS_MAX));
     }
     out
 }
@@ -210,17 +236,6 @@ pub fn size(bytes: u64) -> String {
         1_024..1_048_576 => format!("{} KiB", bytes >> 10),
         1_048_576..10_737_418_240 => format!("{} MiB", bytes >> 20),
         _ => format!("{} GiB", bytes >> 30),
-    }
-}
-
-/// The two largest units that say how long it is.
-pub fn duration(ms: u64) -> String {
-    let seconds = ms / 1_000;
-    match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        3_600..86_400 => format!("{} h {} min", seconds / 3_600, seconds % 3_600 / 60),
-        _ => format!("{} d {} h", seconds / 86_400, seconds % 86_400 / 3_600),
     }
 }
 

@@ -38,10 +38,13 @@ export async function identify() {
 /** The headers with which a request logs in. */
 export const loginHeaders = () => (hasSession() ? { Authorization: `Session ${kept().token}` } : {});
 
+/** A path of the server as an address. A proxy may serve the page below a path of its own. */
+export const located = (path) => `.${path}`;
+
 async function send(path, request, reviver = undefined) {
   let answer;
   try {
-    answer = await fetch(path, request);
+    answer = await fetch(located(path), request);
   } catch {
     throw new Refused(0, "This node does not answer. Try another node, or read its log.");
   }

@@ -136,7 +136,7 @@ async function follow() {
 
 /** Where ZooKeeper's clients connect, for command lines. */
 async function findTree() {
-  const told = await (await fetch("/commands/configuration")).json().catch(() => ({}));
+  const told = await (await fetch("./commands/configuration")).json().catch(() => ({}));
   if (told.client_port && told.client_port !== 2181) where.tree = `${location.hostname}:${told.client_port}`;
 }
 

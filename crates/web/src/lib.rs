@@ -52,10 +52,12 @@ mod status;
 mod stopping;
 mod traced;
 mod tree;
+mod upkeep;
 mod watch;
 
 pub use password::LoginQueues;
 pub use session::Sessions;
+pub use upkeep::Certificates;
 
 use api::trace::Context;
 use axum::Router;
@@ -94,6 +96,8 @@ pub struct Options {
     pub metrics_need_login: bool,
     /// What signs the sessions of the web page. Default: nothing, so there are none.
     pub sessions: Option<Arc<dyn Sessions>>,
+    /// The certificates whose expiry is watched. Default: none.
+    pub certificates: Option<Arc<dyn Certificates>>,
 }
 
 /// What the services add.
@@ -127,6 +131,7 @@ pub(crate) struct Site {
     started: AtomicBool,
     history: history::History,
     reporter: Arc<overview::Reporter>,
+    upkeep: Arc<upkeep::Upkeep>,
     peers: Option<kit::Peers>,
     /// When this process began to serve, in milliseconds since the Unix epoch.
     since_ms: u64,
@@ -152,7 +157,9 @@ pub(crate) struct Client {
 pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let reporter = overview::Reporter::new(node.clone(), services.metrics.clone());
     overview::start(&reporter, services.peers.as_ref());
+    let db = services.context.as_ref().map(|context| context.database().clone());
     let site = Arc::new(Site {
+        upkeep: upkeep::Upkeep::start((node.node(), db), options.certificates, &services.metrics),
         nodes: vec![node],
         guarded: !options.exposed,
         hosts: options.hosts,

@@ -361,6 +361,12 @@ impl Page {
             &labels,
             status.disk_full,
         );
+        self.gauge(
+            "underpin_time_ahead_seconds",
+            "How far shard time is ahead of the nodes' clocks, if that is five seconds or more.",
+            &labels,
+            status.time_ahead_ms / 1_000,
+        );
         let (name, help) = (
             "underpin_damaged_segments_total",
             "Segment files of topics that were found damaged. Each is fetched again from a replica.",

@@ -74,7 +74,7 @@ impl Files {
         for Tab { id, title, .. } in tabs {
             links += &format!("  <a href=\"#/{id}\">{title}</a>\n  ");
             if by_name.contains_key(format!("{id}.css").as_str()) {
-                styles += &format!("<link rel=\"stylesheet\" href=\"/page/{id}.css\">\n");
+                styles += &format!("<link rel=\"stylesheet\" href=\"./page/{id}.css\">\n");
             }
         }
         let index = INDEX.replacen("</nav>", &(links + "</nav>"), 1);

@@ -2,6 +2,7 @@
 
 use api::{NodeStatus, ShardStatus, Status};
 use base::{NodeId, NotDone};
+use kit::cli::units::duration;
 use runtime::LinkStatus;
 use serde_json::{Value, json};
 
@@ -9,6 +10,8 @@ use serde_json::{Value, json};
 const BEHIND_MAX: u64 = 100_000;
 /// Milliseconds that two clocks may differ before that is told.
 const OFFSET_MS_MAX: u64 = 1_000;
+/// Shard time that is ahead loses one part in so many.
+const SLEW_FACTOR: u64 = 125;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +22,7 @@ pub(crate) struct Problem {
     help: String,
 }
 
-fn problem(bad: bool, what: impl Into<String>, help: impl Into<String>) -> Problem {
+pub(crate) fn problem(bad: bool, what: impl Into<String>, help: impl Into<String>) -> Problem {
     Problem { not_bad: !bad, what: what.into(), help: help.into() }
 }
 
@@ -46,10 +49,21 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
             format!("start nodes until {needed} are up; what was acknowledged is on their disks");
         found.push(problem(true, what, help));
     }
-    if status.disk_full {
-        let help = "free some space, delete keys, or make the disk larger; writes resume \
-                 automatically";
-        found.push(problem(true, format!("the disk of {node} is full"), help));
+    let is_full = |peer: &&NodeStatus| peer.disk_full && peer.node != node;
+    let peers = status.nodes.iter().filter(is_full).map(|peer| peer.node);
+    found.extend(status.disk_full.then_some(node).into_iter().chain(peers).map(|node| {
+        let help = "drop tables, topics, objects or keys, or make the disk larger; writes resume \
+                    automatically";
+        problem(true, format!("the disk of {node} is full"), help)
+    }));
+    if status.time_ahead_ms > 0 {
+        let [ahead, lasts] = [1, SLEW_FACTOR].map(|it| duration(status.time_ahead_ms * it));
+        let what = format!(
+            "the cluster's time is {ahead} ahead of the nodes' clocks, and returns within {lasts}"
+        );
+        let help = "check that the clocks are right now. Until then, use TTLs instead of absolute \
+                    times of expiry in scripts and for the fields of hashes";
+        found.push(problem(false, what, help));
     }
     found.extend(status.upgrade().map(|(what, help)| problem(false, what, help)));
     if status.memtables_full {

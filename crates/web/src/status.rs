@@ -40,7 +40,7 @@ pub(crate) async fn status(
 ) -> Result<Response, Response> {
     let login = admit(&site, &headers).map_err(IntoResponse::into_response)?;
     permit(&site, client, &login, words(["UNDERPIN.STATUS", "JSON"])).await?;
-    let (mut nodes, mut found) = (Vec::new(), Vec::new());
+    let (mut nodes, mut found) = (Vec::new(), site.upkeep.problems());
     for cluster in &site.nodes {
         let (status, links) = (cluster.status(ANSWER_MAX).await, cluster.links());
         found.extend(problems::find(cluster.node(), status.as_ref(), &links));

@@ -169,10 +169,10 @@ fn a_browser_is_told_where_things_are() {
     let site = Site::new("browser", 1);
     let page = site.until("/", 200);
     for path in ["/readyz?verbose", "/livez?verbose", "/metrics", "/v1/ids/default", "/commands"] {
-        assert!(page.contains(&format!("href=\"{path}\"")), "{page}");
+        assert!(page.contains(&format!("href=\".{path}\"")), "{page}");
         site.until(path, 200);
     }
-    assert!(page.contains("src=\"/page/main.js\""));
+    assert!(page.contains("src=\"./page/main.js\""));
     assert!(site.until("/page/main.js", 200).contains("import"));
     site.until("/page/password.js", 404);
     site.until("/favicon.ico", 204);

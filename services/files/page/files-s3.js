@@ -1,7 +1,7 @@
 // What the scripts of the Files tab share: S3 requests, the XML of their answers, and downloads.
 
 import { button, quoted } from "./action.js";
-import { Refused, loginHeaders } from "./api.js";
+import { Refused, located, loginHeaders } from "./api.js";
 import { h } from "./dom.js";
 import { address } from "./widgets.js";
 
@@ -27,7 +27,7 @@ export async function s3(method, bucket, { key = "", query = {}, headers = {}, b
   if (bucket?.includes("/")) throw new Error(`"${bucket}" is not the name of a bucket; expected one without a slash.`);
   const path = [bucket, key].filter(Boolean).map(encodeURIComponent).join("/");
   const target = `/v1/files/s3/${path}?${new URLSearchParams(query)}`;
-  const answer = await fetch(target, { method, body, headers: { ...headers, ...loginHeaders() } });
+  const answer = await fetch(located(target), { method, body, headers: { ...headers, ...loginHeaders() } });
   if (answer.ok) return answer;
   const error = await parse(answer);
   const message = text(error, "Message") || `the node answered ${answer.status}`;

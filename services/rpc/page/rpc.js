@@ -7,7 +7,7 @@ import { heading } from "./widgets.js";
 
 const HEADS = ["method", "what it does", "gRPC calls", "Thrift calls"];
 
-const download = (name) => h("a", { href: `/v1/rpc/${name}`, download: name }, name);
+const download = (name) => h("a", { href: `./v1/rpc/${name}`, download: name }, name);
 
 export default function rpc() {
   const methods = view(async () => {

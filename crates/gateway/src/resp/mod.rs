@@ -216,6 +216,13 @@ impl Gateway for Resp {
         conns.filter_map(|conn| conn::unanswered::oldest(conn, now)).collect()
     }
 
+    fn list_clients(&self, now: Time) -> String {
+        let conns = self.server.conns.by_id.values().filter_map(|conn| conn.as_deref());
+        let mut text = String::new();
+        conns.filter(|it| !it.pipeline.closing()).for_each(|it| conn::describe(it, now, &mut text));
+        text
+    }
+
     fn kill(&mut self, conn: ConnId) {
         self.server.conns.kill(conn);
     }

@@ -111,11 +111,17 @@ pub struct Discovery {
     pub sentinel_masters: Vec<String>,
     /// Default: off, since some clients use the error of `CLUSTER` to detect a standalone server.
     pub cluster_mode: ClusterMode,
+    /// Whether `CLIENT LIST` has the clients of all nodes. Default: no, since `CLIENT KILL` does not.
+    pub lists_all_clients: bool,
 }
 
 impl Default for Discovery {
     fn default() -> Discovery {
-        Discovery { sentinel_masters: vec!["mymaster".into()], cluster_mode: ClusterMode::Off }
+        Discovery {
+            sentinel_masters: vec!["mymaster".into()],
+            cluster_mode: ClusterMode::Off,
+            lists_all_clients: false,
+        }
     }
 }
 

@@ -14,6 +14,11 @@ pub trait Surroundings: std::fmt::Debug + Send + Sync {
     /// A recent count of the keys. `None` means that a count has just begun.
     fn key_counts(&self) -> Option<Vec<KeyCount>>;
 
+    /// The lines of `CLIENT LIST` of the other nodes. `None` means that they are being asked.
+    fn other_clients(&self) -> Option<String> {
+        Some(String::new())
+    }
+
     /// What the process has used since it started.
     fn usage(&self) -> ProcessUsage;
 }

@@ -223,7 +223,8 @@ impl Identity {
             needs.iter().all(|(reach, path)| user.may_in_tree(*reach, path.as_bytes()).is_ok())
         };
         let allowed = !is_held && (self.above || self.user(&shared.guard).is_some_and(all));
-        if policy.audit && (!allowed || matches!(asked, Request::One(_) | Request::Multi(_))) {
+        let writes = matches!(asked, Request::One(_) | Request::Multi(_));
+        if policy.audit && (!allowed || writes && !policy.audit_skips_key_writes) {
             let about = needs.iter().take(NAMES_MAX).map(|(_, path)| path.as_bytes()).collect();
             Entry { about, ..self.entry(shared, command, allowed) }.note(policy);
         }

@@ -347,6 +347,7 @@ impl Host {
 
     fn status(&self) -> Status {
         let node = |id| NodeStatus {
+            disk_full: false,
             is_outdated: false,
             node: NodeId(id),
             incarnation: Incarnation(0xabc0 + id),
@@ -390,6 +391,7 @@ impl Host {
             leaderless_loading: false,
             default_replicas: 3,
             disk_full: false,
+            time_ahead_ms: 0,
             damaged_segments: 0,
             cluster_version: Some(base::ClusterVersion::LATEST),
             expiry_lag_ms: 0,

@@ -407,6 +407,10 @@ impl adapter::Node for LocalNode {
         self.0.is_cut_off()
     }
 
+    fn lacks_room(&self) -> bool {
+        self.0.metrics().services_lack_room.get() > 0
+    }
+
     fn cluster_version(&self) -> base::ClusterVersion {
         self.0.cluster_version()
     }

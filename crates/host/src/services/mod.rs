@@ -9,10 +9,12 @@
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `port`, `socket` | admit a listener's clients, and watch their streams |
+//! | `clients` | asks the other nodes for their Redis clients |
 //! | `cut_off` | sends the gRPC port's clients away from a node without a majority |
 //! | `usage` | the metrics of memory, connections and panics |
 
 mod address_book;
+mod clients;
 mod cut_off;
 mod host;
 mod logins;

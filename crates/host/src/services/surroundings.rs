@@ -1,8 +1,10 @@
 //! What the Redis gateway learns from its process: the nodes' addresses, and figures for `INFO`.
 
+use super::clients::OtherClients;
 use super::host::NodeHost;
 use gateway::resp::{KeyCount, Member, ProcessUsage, Surroundings};
-use handle::peers::{Address, Node};
+use handle::peers::{Address, Node, Peers};
+use kit::Host;
 use runtime::usage::{Keys, known_keys};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -14,16 +16,18 @@ const COUNT_WAIT: Duration = Duration::from_millis(100);
 
 /// The gateway starts before the services, and learns nothing until they run.
 #[derive(Debug, Default)]
-pub struct RedisSurroundings(OnceLock<(Weak<NodeHost>, Handle)>);
+pub struct RedisSurroundings(OnceLock<(Weak<NodeHost>, Handle, OtherClients)>);
 
 impl RedisSurroundings {
     /// Call it inside the services' runtime.
     pub(super) fn connect(&self, host: &Arc<NodeHost>) {
-        self.0.get_or_init(|| (Arc::downgrade(host), Handle::current()));
+        let clients =
+            OtherClients::start(Peers::new(host.transport(), "clients"), host.node.clone());
+        self.0.get_or_init(|| (Arc::downgrade(host), Handle::current(), clients));
     }
 
     fn with_host<T>(&self, ask: impl FnOnce(&NodeHost) -> T) -> Option<T> {
-        let (host, runtime) = self.0.get()?;
+        let (host, runtime, _) = self.0.get()?;
         let _entered = runtime.enter();
         Some(ask(&*host.upgrade()?))
     }
@@ -60,6 +64,12 @@ impl Surroundings for RedisSurroundings {
             ttl_ms_mean,
         };
         Some(counts.unwrap_or(Some(Vec::new()))?.into_iter().map(count).collect())
+    }
+
+    fn other_clients(&self) -> Option<String> {
+        let Some((_, runtime, clients)) = self.0.get() else { return Some(String::new()) };
+        let _entered = runtime.enter();
+        clients.lines()
     }
 
     fn usage(&self) -> ProcessUsage {

@@ -1,5 +1,6 @@
 //! Certificates and keys in PEM files.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -72,6 +73,21 @@ impl Files {
     pub fn own(&self) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), String> {
         let key = PrivateKeyDer::from_pem_file(&self.key);
         Ok((certificates(&self.certificate)?, key.map_err(|error| wrong(&self.key, &error))?))
+    }
+}
+
+/// The files with a node's certificates and authorities.
+#[derive(Debug)]
+pub struct CertificateFiles(pub Vec<PathBuf>);
+
+impl web::Certificates for CertificateFiles {
+    fn expiries(&self) -> BTreeMap<String, u64> {
+        let first_end = |path: &PathBuf| {
+            let all = certificates(path).ok()?;
+            let end = all.iter().filter_map(|it| super::name::not_after(it)).min()?;
+            Some((path.display().to_string(), end))
+        };
+        self.0.iter().filter_map(first_end).collect()
     }
 }
 

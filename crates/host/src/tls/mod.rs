@@ -20,7 +20,7 @@ mod name;
 pub mod peers;
 mod pending;
 
-pub use files::Files;
+pub use files::{CertificateFiles, Files};
 
 use crate::services::Port;
 use kit::{Preamble, StreamHandler};

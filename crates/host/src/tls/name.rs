@@ -1,4 +1,4 @@
-//! The common name of a certificate's subject (RFC 5280, sections 4.1 and 4.1.2.4).
+//! A certificate's common name and its expiry (RFC 5280, sections 4.1, 4.1.2.4 and 4.1.2.5).
 
 /// The tag of a certificate's version, which may be left out.
 const VERSION: u8 = 0xa0;
@@ -19,6 +19,24 @@ pub(super) fn common_name(certificate: &[u8]) -> Option<&[u8]> {
     });
     let (tag, name) = names.next()?;
     (TEXTS.contains(&tag) && names.next().is_none()).then_some(name)
+}
+
+/// The end of a certificate's validity, in seconds since the Unix epoch.
+pub(super) fn not_after(certificate: &[u8]) -> Option<u64> {
+    let (_, whole) = items(certificate).next()?;
+    let (_, signed) = items(whole).next()?;
+    let (_, validity) = items(signed).skip_while(|(tag, _)| *tag == VERSION).nth(3)?;
+    let text = str::from_utf8(items(validity).nth(1)?.1).ok()?.strip_suffix('Z')?;
+    let (year, rest) = text.split_at_checked(text.len().checked_sub("MMDDhhmmss".len())?)?;
+    let year = match year.parse().ok()? {
+        short @ 0..50 => 2000 + short,
+        short @ 50..100 => 1900 + short,
+        year => year,
+    };
+    let part = |at: usize| rest.get(2 * at..2 * at + 2)?.parse::<u8>().ok();
+    let date = time::Date::from_calendar_date(year, part(0)?.try_into().ok()?, part(1)?).ok()?;
+    let end = date.with_hms(part(2)?, part(3)?, part(4)?).ok()?;
+    end.assume_utc().unix_timestamp().try_into().ok()
 }
 
 /// Tag and content of each value in a row of them.

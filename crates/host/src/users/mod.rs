@@ -1,6 +1,7 @@
 //! What keeps the users of a node current, and checks their passwords.
 
 pub(crate) mod access_keys;
+pub(crate) mod audit;
 pub mod seal;
 pub(crate) mod sessions;
 pub(crate) mod sync;

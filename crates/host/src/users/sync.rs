@@ -10,8 +10,7 @@ use kit::secrets::Secrets;
 use runtime::Cluster;
 use state::kv::{Answer, Batch, Bucket, Op, Outcome};
 use state::users::{BUCKET, Incarnations, KEY, Users};
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
@@ -37,7 +36,7 @@ impl Drop for UserSync {
 pub fn start(
     book: &Arc<Book>,
     cluster: &Cluster,
-    audit: Option<File>,
+    audit: Option<super::audit::AuditFile>,
     secrets: Secrets,
 ) -> io::Result<UserSync> {
     let user_sync = UserSync(Arc::clone(book));
@@ -52,7 +51,7 @@ pub fn start(
     spawn("users-watch", Box::new(move || hear(&to_hear, &of, &watcher)))?;
     if let Some(file) = audit {
         let to_write = Arc::clone(book);
-        spawn("audit", Box::new(move || write(&to_write, file)))?;
+        spawn("audit", Box::new(move || file.write_all(&to_write)))?;
     }
     let to_hash = Arc::clone(book);
     spawn("passwords", Box::new(move || hash(&to_hash, &secrets, &hasher)))?;
@@ -111,23 +110,6 @@ fn hear(book: &Book, cluster: &Cluster, runtime: &Runtime) {
             Ok(_) | Err(Failure::NotDone(_) | Failure::Unknown | Failure::Refused(_)) => {
                 std::thread::sleep(PAUSE);
             }
-        }
-    }
-}
-
-fn write(book: &Book, mut file: File) {
-    let mut failed = false;
-    while let Some(lines) = book.next_notes() {
-        match file
-            .write_all(lines.concat().as_bytes())
-            .inspect_err(|_| book.lose_notes(lines.len()))
-        {
-            Ok(()) => failed = false,
-            Err(error) if !failed => {
-                tracing::error!(%error, "the audit log can't be written: lines are lost");
-                failed = true;
-            }
-            Err(_) => {}
         }
     }
 }

@@ -329,8 +329,12 @@ impl Loaded {
             cluster: ClusterId(self.cluster()),
             peers,
             secret,
-            audit: self.path("audit.file"),
-            audit_service_writes: self.text("audit.service_writes") == "on",
+            audit: self.path("audit.file").map(|path| host::Audit {
+                path,
+                bytes_max: self.numbers().get("audit.rotate_bytes").copied(),
+                key_writes: self.text("audit.key_writes") == "on",
+                service_writes: self.text("audit.service_writes") == "on",
+            }),
             collector: match self.values.get("traces.endpoint") {
                 Some((Value::Text(url), _)) => Some(Collector::parse(url).expect("it was read")),
                 _ => None,
@@ -369,7 +373,8 @@ impl Loaded {
             Some((Value::List(names), _)) if !names.is_empty() => names.clone(),
             _ => Discovery::default().sentinel_masters,
         };
-        Discovery { sentinel_masters, cluster_mode }
+        let lists_all_clients = self.text("redis.client_list") == "cluster";
+        Discovery { sentinel_masters, cluster_mode, lists_all_clients }
     }
 
     fn login_required(&self) -> bool {

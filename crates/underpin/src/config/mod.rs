@@ -78,9 +78,7 @@ pub struct Config {
     /// What the nodes prove to each other.
     pub secret: String,
     /// Where it is written who does what.
-    pub audit: Option<PathBuf>,
-    /// Whether that includes the services' writes of data.
-    pub audit_service_writes: bool,
+    pub audit: Option<host::Audit>,
     /// Where the steps of traced requests go.
     pub collector: Option<Collector>,
     /// TLS listeners.

@@ -477,9 +477,24 @@ const BUILT_IN: &[Setting] = &[
         default: "",
         about: &[
             "The audit log: one line of JSON for each login, administrative change and refusal on",
-            "any protocol, and for each write of keys or of the tree. To rotate it, rename the",
-            "file and restart the node.",
+            "any protocol. If the file is renamed or deleted, the node begins a new one.",
         ],
+    },
+    Setting {
+        full_name: "audit.rotate_bytes",
+        section: "audit",
+        key: "rotate_bytes",
+        kind: Kind::Bytes(4 << 10, 1 << 40),
+        default: "",
+        about: &["At this size, the node renames the file to NAME.1, in place of the one before."],
+    },
+    Setting {
+        full_name: "audit.key_writes",
+        section: "audit",
+        key: "key_writes",
+        kind: Kind::Choice(&["off", "on"]),
+        default: "on",
+        about: &["Whether the audit log records each write of keys or of the tree."],
     },
     Setting {
         full_name: "audit.service_writes",
@@ -550,6 +565,14 @@ const BUILT_IN: &[Setting] = &[
             "With `on`, clients in Cluster mode can connect. With `announced`, INFO also shows",
             "cluster_enabled:1 to every client, which some older ones in that mode need.",
         ],
+    },
+    Setting {
+        full_name: "redis.client_list",
+        section: "redis",
+        key: "client_list",
+        kind: Kind::Choice(&["node", "cluster"]),
+        default: "node",
+        about: &["Whose clients CLIENT LIST shows. BullMQ needs `cluster` to count its workers."],
     },
     Setting {
         full_name: "zookeeper.tick_ms",

@@ -178,7 +178,7 @@ impl Cluster {
             login_required: self.listen.is_exposed(),
             security: local::Security::default(),
             audit: None,
-            audit_service_writes: false,
+            certificates: Vec::new(),
             traces: None,
             tree: match self.listen.is_exposed() {
                 true => zookeeper::Options::default(),

@@ -25,6 +25,9 @@ pub fn file(id: usize, nodes: &[Node], args: &Args, cluster: &str) -> String {
         ("cluster.peers".to_owned(), format!("{{ {} }}", peers.join(", "))),
     ]);
     set(&mut settings, "node.data", data.display());
+    set(&mut settings, "audit.file", data.join("audit.log").display());
+    set(&mut settings, "audit.rotate_bytes", "128 MiB");
+    set(&mut settings, "audit.key_writes", "off");
     set(&mut settings, "cluster.id", cluster);
     set(&mut settings, "cluster.secret_file", SECRET);
     set(&mut settings, "secrets.key_file", KEY);

@@ -140,7 +140,10 @@ fn setup(
         login_required: config.login_required,
         security: config.security.clone(),
         audit: config.audit.clone(),
-        audit_service_writes: config.audit_service_writes,
+        certificates: (config.tls.iter().map(|tls| &tls.files))
+            .chain(config.peer_tls.iter().map(|tls| &tls.files))
+            .flat_map(|files| [&files.certificate].into_iter().chain(&files.client_ca).cloned())
+            .collect(),
         traces,
         tree: zookeeper(config),
         tuning: crate::tuning::among(config, nodes),

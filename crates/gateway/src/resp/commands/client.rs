@@ -86,8 +86,15 @@ pub fn info(conn: &Conn, now: Time, out: &mut Out) {
     out.verbatim(text.as_bytes());
 }
 
-/// CLIENT LIST [TYPE type | ID id [id ...]]
-pub fn list(conns: &Connections, conn: &Conn, now: Time, args: &[Bytes], out: &mut Out) {
+/// CLIENT LIST [TYPE type | ID id [id ...]]. `others` has the lines of other nodes, whose ids mean
+/// nothing here.
+pub fn list(
+    (conns, others): (&Connections, &str),
+    conn: &Conn,
+    now: Time,
+    args: &[Bytes],
+    out: &mut Out,
+) {
     match wanted(&args[2..]) {
         Ok(wanted) => {
             let mut text = String::new();
@@ -96,6 +103,14 @@ pub fn list(conns: &Connections, conn: &Conn, now: Time, args: &[Bytes], out: &m
             all.push(conn);
             all.sort_by_key(|other| other.id);
             all.iter().filter(|conn| wanted(conn)).for_each(|conn| describe(conn, now, &mut text));
+            let is_wanted = |line: &&str| match &args[2..] {
+                [] => true,
+                [word, kind] if is(word, "type") => {
+                    Kind::of(kind).is_ok_and(|it| it.fits_line(line))
+                }
+                _ => false,
+            };
+            text.extend(others.split_inclusive('\n').filter(is_wanted));
             out.verbatim(text.as_bytes());
         }
         Err(wrong) => write_status(out, Err(wrong)),
@@ -144,6 +159,10 @@ impl Kind {
             }
             () => Err(CommandError::quoting("ERR Unknown client type '", word, "'")),
         }
+    }
+
+    fn fits_line(self, line: &str) -> bool {
+        self == if line.contains(" sub=0 psub=0 ssub=0 ") { Kind::Normal } else { Kind::Subscriber }
     }
 
     fn fits(self, conn: &Conn) -> bool {

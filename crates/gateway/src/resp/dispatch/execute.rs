@@ -119,6 +119,9 @@ fn waits_for_host(server: &mut Server, spec: &Spec, args: &[Bytes]) -> bool {
             false
         }
         Run::Local(L::Cluster | L::Sentinel) => !server.directory.refresh(&server.options),
+        Run::Local(L::ClientList) => {
+            server.options.discovery.lists_all_clients && !server.refresh_other_clients()
+        }
         Run::Call(C::Info) => {
             info::sections(&args[1..]).contains(&"Keyspace") && !server.refresh_key_counts()
         }

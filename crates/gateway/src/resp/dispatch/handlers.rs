@@ -63,7 +63,10 @@ pub fn local(
                 conn.pipeline.quit();
             }
         }
-        L::ClientList => client::list(&server.conns, conn, now, args, out),
+        L::ClientList => {
+            let others = std::mem::take(&mut server.other_clients);
+            client::list((&server.conns, &others), conn, now, args, out);
+        }
         L::ClientNoEvict => client::no_evict(&mut conn.state, args, out),
         L::ClientReply => client::reply(&mut conn.pipeline.reply_mode, args, out),
         L::ClientSetinfo => client::setinfo(&mut conn.state, args, out),

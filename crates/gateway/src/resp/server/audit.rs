@@ -27,7 +27,11 @@ pub fn command(conn: &Conn, server: &Server, now: Time, spec: &Spec, args: &[Byt
         return false; // Logins are noted once it is known how they went.
     }
     let allowed = conn.state.admitted && access::may(conn, server, spec, args).is_ok();
-    if !allowed || spec.has(WRITE) || Category::of(spec.name).contains(&Category::Dangerous) {
+    let is_skipped = server.options.policy.audit_skips_key_writes;
+    if !allowed
+        || spec.has(WRITE) && !is_skipped
+        || Category::of(spec.name).contains(&Category::Dangerous)
+    {
         let about = about(spec, args);
         Entry { about, ..entry(conn, now, spec.name, allowed) }.note(&server.options.policy);
     }

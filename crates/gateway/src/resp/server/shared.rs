@@ -48,6 +48,8 @@ pub struct Server {
     pub directory: Directory,
     /// The last count of the keys, for INFO.
     pub key_counts: Vec<KeyCount>,
+    /// The other nodes' lines for the `CLIENT LIST` that is about to run.
+    pub other_clients: String,
     /// See [`api::Gateway::take_joined`].
     pub joined: u64,
 }
@@ -74,6 +76,7 @@ impl Server {
             acl_log: AclLog::default(),
             directory: Directory::default(),
             key_counts: Vec::new(),
+            other_clients: String::new(),
             joined: 0,
         }
     }
@@ -165,6 +168,12 @@ impl Server {
     pub fn refresh_key_counts(&mut self) -> bool {
         let Some(surroundings) = &self.options.surroundings else { return true };
         surroundings.key_counts().map(|counts| self.key_counts = counts).is_some()
+    }
+
+    /// The same for the clients of the other nodes.
+    pub fn refresh_other_clients(&mut self) -> bool {
+        let Some(surroundings) = &self.options.surroundings else { return true };
+        surroundings.other_clients().map(|lines| self.other_clients = lines).is_some()
     }
 
     /// What the process has used since it started.
