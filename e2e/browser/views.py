@@ -31,6 +31,7 @@ VIEWS = {
     "sql?part=console": "Each run is one session.",
     "sql?part=statements": "rows examined",
     "sql?part=slow": "long_query_time",
+    "sql?part=deadlocks": "The newest deadlocks.",
     "sql?part=sessions": "session",
     "sql?part=locks": "No statement waits for a row.",
     "sql?part=replication": "order_bonuses",

@@ -7,7 +7,7 @@ use underpin_e2e::place;
 /// How many ports the programs may use for their servers.
 const PORTS: u16 = 64;
 
-fn pytest(arguments: &[&str]) -> Command {
+pub fn pytest(arguments: &[&str]) -> Command {
     let mut command = Command::new(place::python());
     command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
     command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/archive"));

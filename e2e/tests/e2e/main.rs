@@ -56,6 +56,7 @@ mod moving;
 mod multicast;
 mod node_js;
 mod one_commit;
+mod operations;
 mod oracle;
 mod overview;
 mod packages;

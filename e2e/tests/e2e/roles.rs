@@ -113,7 +113,8 @@ fn a_stopping_node_finishes_open_transactions_and_refuses_new_ones() {
 
     nodes.servers.process(0).unwrap().signal("TERM");
     let refusal = wait::until("a refusal", wait::READY, || idle.query_drop("DO 1").err());
-    assert!(refusal.to_string().contains("1053 (08S01)"), "{refusal}");
+    // It finds its connection closed, unless it has come in the same instant as the stop.
+    assert!(refusal.is_connectivity_error() || refusal.to_string().contains("1053"), "{refusal}");
     assert!(TcpStream::connect(address).is_err());
     let verdict = http::get(nodes.servers.http(2), "/v1/nodes/2/safe-to-stop").unwrap();
     assert!(verdict.starts_with("HTTP/1.1 409"), "{verdict}");

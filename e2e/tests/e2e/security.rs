@@ -58,3 +58,8 @@ fn deep_a_running_cluster_gets_a_key_and_rotates_it() {
 fn deep_slow_downloads_and_abandoned_procedures_refuse_nobody() {
     pytest(&["test_shares.py"]);
 }
+
+#[test]
+fn a_new_cluster_has_an_audit_log_and_watches_its_certificates() {
+    pytest(&["test_upkeep.py"]);
+}

@@ -1,0 +1,102 @@
+"""All disks are full. Every service reads and frees space, and refuses the rest at once."""
+
+import contextlib
+import os
+import time
+
+import pymysql
+import pytest
+from days import (
+    Services,
+    await_no_problem,
+    await_problem,
+    fill,
+    metric,
+    mount,
+    produce,
+    read_in_a_new_group,
+    succeeds,
+)
+from servers import Cluster, until
+
+SETTINGS = """memtable_bytes = "4 MiB"
+flush_log_bytes = "4 MiB"
+[log]
+segment_bytes = "10 MiB"
+retention_bytes = "1 MiB"
+"""
+CHUNK = 200_000
+
+
+def insert(cluster):
+    cluster.sql("INSERT INTO shop.big (v) SELECT v FROM shop.big ORDER BY id LIMIT 4")
+
+
+def append(cluster):
+    produce(cluster, "big", [os.urandom(CHUNK) for _ in range(5)])
+
+
+def is_full(cluster):
+    return not succeeds(cluster.sql, "INSERT INTO shop.small VALUES ()")
+
+
+@pytest.mark.parametrize("cause", ["table", "topic", "file"])
+def test_full_disks(tmp_path, cause):
+    with contextlib.ExitStack() as stack:
+        disks = []
+
+        def on_a_small_disk(home):
+            disks.append(mount(stack, home / "disk", "96m"))
+            (home / "disk/data").mkdir()
+            (home / "data").symlink_to("disk/data")
+
+        cluster = stack.enter_context(Cluster(tmp_path, 3, SETTINGS, on_a_small_disk))
+        services = Services(cluster)
+        tables = ["big (id SERIAL, v LONGBLOB)", "small (id SERIAL)", "old (id SERIAL)"]
+        cluster.sql(*[f"CREATE TABLE shop.{table}" for table in tables])
+        cluster.sql("INSERT INTO shop.old VALUES (1), (2)")
+        cluster.sql(f"INSERT INTO shop.big (v) VALUES (X'{os.urandom(CHUNK).hex()}')")
+        cluster.run("topic", "create", "big")
+        cluster.run("topic", "create", "old")
+        assert cluster.s3("PUT", "media/old", b"x" * 100_000)[0] == 200
+        with services.load():
+            refused_since = None
+
+            def stays_full():
+                nonlocal refused_since
+                if cause == "file":
+                    for disk in disks:
+                        fill(disk)
+                succeeds(append if cause == "topic" else insert, cluster)
+                refused_since = (refused_since or time.monotonic()) if is_full(cluster) else None
+                return refused_since and time.monotonic() > refused_since + 5
+
+            until("full disks", stays_full, pause=0)
+            said = await_problem(cluster, "the disk of n", "make the disk larger", "FAILS ON")
+            assert all(f"{it} " in said.split("FAILS ON")[1] for it in ["sql", "topics", "files"])
+
+            cluster.restart()
+            until("SQL", lambda: succeeds(cluster.sql, "SELECT * FROM shop.old"))
+            # A start frees the log, so the disks may have room again.
+            refused_since = None
+            until("full disks", stays_full, pause=0)
+            assert read_in_a_new_group(cluster, "events") == b"0"
+            assert cluster.s3("GET", "media/old")[2] == b"x" * 100_000
+            with pytest.raises(pymysql.MySQLError, match="1114"):
+                insert(cluster)
+            assert cluster.s3("DELETE", "media/old")[0] == 204
+            assert cluster.sql("DELETE FROM shop.old WHERE id = 1", "TABLE shop.old") == [(2,)]
+            cluster.sql("TRUNCATE shop.old", "DROP TABLE shop.old")
+            cluster.run("topic", "delete", "old")
+
+            began = time.monotonic()
+            if cause == "table":
+                cluster.sql("DROP TABLE shop.big", "PURGE BINARY LOGS BEFORE NOW()")
+            elif cause == "topic":
+                cluster.run("topic", "delete", "big")
+            for disk in disks if cause == "file" else []:
+                (disk / "foreign").unlink()
+            services.await_writes()
+            print(f"{cause}: all services write {time.monotonic() - began:.1f} s later")
+            await_no_problem(cluster)
+            assert metric(cluster, "underpin_disk_full") == 0
