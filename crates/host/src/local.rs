@@ -209,11 +209,6 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         certificates: Some(Arc::new(tls::CertificateFiles(setup.certificates))),
         ..web::Options::default()
     };
-    let audit = setup.audit.as_ref().map(|audit| {
-        let opened = users::audit::AuditFile::open(audit.clone());
-        opened.map_err(|error| Failed::file("write", &audit.path, &error))
-    });
-    let audit = audit.transpose()?;
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));
     let mut other_ports: Vec<_> = ports.chain(https.map(|at| ("tls_http", at.port()))).collect();
     let tls_address = setup.tls.as_ref().and_then(|tls| tls.listeners.get("resp")).copied();
@@ -261,6 +256,12 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     };
     let server = runtime::start(options, gateways)
         .map_err(|error| Failed::new(Exit::No, error.to_string()))?;
+    // The file may lie in the data directory, which is known to be formatted only now.
+    let audit = setup.audit.as_ref().map(|audit| {
+        let opened = users::audit::AuditFile::open(audit.clone());
+        opened.map_err(|error| Failed::file("write", &audit.path, &error))
+    });
+    let audit = audit.transpose()?;
     let server = Arc::new(server);
     let user_sync = sync::start(&book, &server.cluster(), audit, access.secrets.clone())
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;

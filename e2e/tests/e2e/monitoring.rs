@@ -70,7 +70,15 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn prometheus_finds_what_rules_and_dashboard_ask_for() {
-    let mut servers = Servers::start(3);
+    // Some metrics exist only with a certificate or an archive.
+    let servers = Servers::formatted(3);
+    servers.tell(0, &["cert", "create", "db1", "127.0.0.1"]);
+    let (settings, port) = (servers.home(0).join("underpin.toml"), place::ports(1));
+    let tls = format!(
+        "[tls]\ncertificate = 'certs/db1.pem'\nkey = 'certs/db1.key'\nresp = '127.0.0.1:{port}'\n"
+    );
+    fs::write(&settings, fs::read_to_string(&settings).unwrap() + &tls).unwrap();
+    let mut servers = servers.started();
     let nodes: Vec<String> = (0..3).map(|node| servers.http(node).to_string()).collect();
     let rules = packaging("prometheus/underpin.rules.yml");
     let mut conn = Conn::open(servers.address(0), wait::READY).unwrap();
@@ -84,6 +92,7 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
     prometheus.finds("count(underpin_keys{node='n1'} == 3) == 2");
     prometheus.finds("underpin_command_seconds_count{node='n1',group='set'} == 6");
     prometheus.finds("0 < underpin_disk_used_bytes < underpin_disk_size_bytes");
+    servers.tell(0, &["archive", "run", "archive", "--once"]);
 
     let dashboard = fs::read_to_string(packaging("grafana/underpin.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
