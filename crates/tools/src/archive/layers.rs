@@ -40,9 +40,11 @@ pub struct LayerWriter {
 #[derive(Default)]
 pub struct Bookmarks {
     /// By the start of a frame, its length and the place of its last key.
-    frames: BTreeMap<(Pack, u64), (u64, Bytes)>,
-    blocks: VecDeque<((Pack, u64), Vec<(Bytes, Key)>)>,
+    frames: BTreeMap<FrameStart, (u64, Bytes)>,
+    blocks: VecDeque<(FrameStart, Vec<(Bytes, Key)>)>,
 }
+
+type FrameStart = (Pack, u64);
 
 /// Reads several layers as one.
 pub struct Merge<'a> {
@@ -233,7 +235,7 @@ impl Bookmarks {
 
 /// The body of the frame with one piece, and the first half of its SHA-256.
 fn frame_of(database: u32, piece: Key) -> (Bytes, u128) {
-    let body = Bytes::from(Part::Keys { database, keys: vec![piece] }.encode());
+    let body = Part::Keys { database, keys: vec![piece] }.encode();
     let digest = ring::digest::digest(&ring::digest::SHA256, &body);
     (body, u128::from_le_bytes(*digest.as_ref().first_chunk().expect("32 bytes")))
 }
