@@ -45,6 +45,7 @@ pub struct Client {
     pub steps: Steps,
     pub previous: Previous,
     pub directory: Option<Arc<Directory>>,
+    pub on_deadlock: std::sync::OnceLock<crate::store::DeadlockHook>,
     state: Mutex<State>,
     /// The newest epoch that it has reported to. Earlier managers' grants are not in that report.
     epoch: AtomicU64,
@@ -106,6 +107,7 @@ impl Client {
             id: db.random().max(1),
             snapshots: Snapshots::default(),
             fragments: Fragments::new(metrics),
+            on_deadlock: Default::default(),
             tail: Mutex::new(Tail::new(&options, metrics)),
             steps: Steps::default(),
             previous: Previous::default(),
