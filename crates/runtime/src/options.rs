@@ -120,7 +120,8 @@ pub struct Limits {
     /// Bytes that wait for one peer on its normal link. Default 64 MiB: all that Raft may have in
     /// flight; beyond it the link is dropped and made anew.
     pub link_bytes: usize,
-    /// The same for its bulk link. Default 16 MiB: snapshots are sent a few chunks at a time.
+    /// The same for its bulk link. Default 48 MiB: a few chunks of snapshots, and two of the
+    /// largest blocks of a topic.
     pub link_bulk_bytes: usize,
     /// Requests of the `Cluster` handle that wait for the node. Default 1,024; beyond it "busy".
     pub calls_max: usize,
@@ -149,7 +150,7 @@ impl Default for Limits {
             io_threads: 0,
             handshakes_max: 64,
             link_bytes: 64 << 20,
-            link_bulk_bytes: 16 << 20,
+            link_bulk_bytes: 48 << 20,
             calls_max: 1_024,
             memory_bytes: None,
             capacity_bytes: None,

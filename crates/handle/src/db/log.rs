@@ -182,7 +182,7 @@ impl Log {
 
     fn send_batch(&self, write: Write) -> Pending<'_, Result<Appended, LogError>> {
         Box::pin(async move {
-            write.check().map_err(LogError::Rejected)?;
+            write.check(self.db.cluster_version()).map_err(LogError::Rejected)?;
             let send = |time_left| self.db.backend.logs().write(self.id, write.clone(), time_left);
             match self.db.write(send).await? {
                 Answer::Appended(appended) => Ok(appended),
@@ -257,7 +257,7 @@ impl Log {
 
     fn change(&self, write: Write) -> Pending<'_, Result<Bounds, LogError>> {
         Box::pin(async move {
-            write.check().map_err(LogError::Rejected)?;
+            write.check(self.db.cluster_version()).map_err(LogError::Rejected)?;
             let send = |time_left| self.db.backend.logs().write(self.id, write.clone(), time_left);
             match self.db.repeat(send).await? {
                 Answer::Bounds(bounds) => Ok(bounds),

@@ -4,7 +4,7 @@ use base::codec::{DecodeError, Reader, Writer};
 use partition::{Batch, Codec, Extent, frame};
 
 /// No block is larger.
-const EXTENT_BYTES_MAX: u64 = 8 << 20;
+const EXTENT_BYTES_MAX: u64 = partition::BODY_BYTES_MAX as u64 + (3 << 19);
 
 /// What replicas of a log say to each other about their files.
 #[derive(Clone, Debug, PartialEq)]

@@ -15,6 +15,8 @@ use std::time::Duration;
 /// How many blocks one replica, and all replicas of a node, wait for at once.
 const SHARD_WINDOW: usize = 8;
 const NODE_WINDOW: usize = 24;
+/// A node asks for no more while it waits for so many bytes, since they must fit into a link's queue.
+const NODE_WINDOW_BYTES: u64 = 16 << 20;
 /// A block that has not come by then is asked for again.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// The pause after a replica could not supply a block.
@@ -105,6 +107,9 @@ impl Transfers {
     pub fn request(&mut self, core: &mut Core, shard: &Replica) {
         let now = core.now.mono;
         let mut in_flight: usize = self.shards.values().map(|it| it.asked.len()).sum();
+        let asked =
+            self.shards.values().flat_map(|it| &it.asked).filter(|(_, until)| **until > now);
+        let mut bytes: u64 = asked.map(|(extent, _)| extent.length).sum();
         let Some(transfer) = self.shards.get_mut(&shard.id) else { return };
         if transfer.asked.extract_if(.., |_, until| *until <= now).count() > 0 {
             transfer.failures += 1;
@@ -118,6 +123,7 @@ impl Transfers {
         }
         while transfer.asked.len() < SHARD_WINDOW
             && in_flight < NODE_WINDOW
+            && bytes < NODE_WINDOW_BYTES
             && let Some(extent) = transfer.next()
         {
             if transfer.sender.is_none() && !shard.data.holds(extent) {
@@ -125,7 +131,7 @@ impl Transfers {
                 continue;
             }
             transfer.asked.insert(extent, now + PATIENCE);
-            in_flight += 1;
+            (in_flight, bytes) = (in_flight + 1, bytes + extent.length);
             core.send(source, &Message::Block(shard.id, BlockMessage::Request(extent)));
         }
     }

@@ -32,8 +32,9 @@ use protocols::multicast::Input;
 use state::kv::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use wire::peer::frame::BODY_MAX;
 
+/// The largest message to another node, which is the largest frame of release 0.2.
+const BODY_MAX: usize = (8 << 20) + (64 << 10);
 /// How long other nodes may take to answer. Who has not answered by then counts as nobody.
 const PATIENCE: Duration = Duration::from_millis(300);
 
