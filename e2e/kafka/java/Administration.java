@@ -34,7 +34,18 @@ class Administration extends Support {
         set(topic, "cleanup.policy", "");
         set(topic, "max.compaction.lag.ms", "10");
         fails(InvalidConfigurationException.class, () -> set(topic, "min.compaction.lag.ms", "11"));
-        fails(InvalidConfigurationException.class, () -> set(topic, "max.message.bytes", "10485760"));
+        set(topic, "max.message.bytes", "10485760");
+    }
+
+    static void testABrokerReportsItsSettingsAndFeatures() throws Exception {
+        String id = ADMIN.describeCluster().controller().get().idString();
+        var broker = new ConfigResource(ConfigResource.Type.BROKER, id);
+        Config config = ADMIN.describeConfigs(List.of(broker)).all().get().get(broker);
+        same(id, config.get("broker.id").value());
+        same("168", config.get("log.retention.hours").value());
+        FeatureMetadata features = ADMIN.describeFeatures().featureMetadata().get();
+        same((short) 1, features.finalizedFeatures().get("group.version").maxVersionLevel());
+        same(features.finalizedFeatures().keySet(), features.supportedFeatures().keySet());
     }
 
     static void testTopicsAreCreatedGrownTrimmedAndDeleted() throws Exception {

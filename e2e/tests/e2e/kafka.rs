@@ -157,6 +157,26 @@ fn a_backup_restores_records_at_their_offsets_and_the_groups() {
     succeed(new.python("restored.py").arg("check"));
 }
 
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_largest_batches_reach_a_rebuilt_node_and_a_backup() {
+    let mut brokers = Brokers::start(3);
+    succeed(brokers.python("large.py").arg("fill"));
+    brokers.servers.kill(2);
+    brokers.servers.bring_back(2, "rebuild");
+    brokers.servers.start(2);
+    wait::until("the batches on the new replica", wait::READY, || {
+        let files = crate::segments::files(&brokers.servers, 2);
+        let bytes: u64 = files.values().flat_map(fs::metadata).map(|it| it.len()).sum();
+        (bytes >= 95 << 20).then_some(())
+    });
+    let file = brokers.servers.home(0).join("topics.backup");
+    let (file, new) = (file.to_str().unwrap(), Brokers::start(1));
+    brokers.servers.tell(0, &["backup", file]);
+    new.servers.tell(0, &["restore", file, "--merge"]);
+    succeed(new.python("large.py").arg("check"));
+}
+
 /// Kafka lists a dead broker until its session expires, and librdkafka's transactions rely on that.
 #[test]
 fn a_restarted_node_lists_a_broker_that_is_still_down() {

@@ -49,7 +49,7 @@ fn consumed_megabytes(brokers: &Brokers) -> u64 {
 }
 
 /// A node's segment files by shard and number. Their names also have the replica's number.
-fn files(servers: &Servers, node: usize) -> BTreeMap<String, PathBuf> {
+pub fn files(servers: &Servers, node: usize) -> BTreeMap<String, PathBuf> {
     let entries = fs::read_dir(servers.data(node).join("segments")).into_iter().flatten().flatten();
     let named = |path: PathBuf| {
         let numbers: Vec<&str> = path.file_name()?.to_str()?.split('-').collect();

@@ -83,8 +83,8 @@ fn code(error: &Error) -> Code {
         Error::TooLarge(..) | Error::Batch(BatchError::TooLarge) => Code::MESSAGE_TOO_LARGE,
         // Producers send such a batch again.
         Error::Batch(BatchError::Corrupt(_) | BatchError::Interrupted(_)) => Code::CORRUPT_MESSAGE,
-        Error::Batch(BatchError::Invalid(_)) => Code::INVALID_RECORD,
-        Error::Batch(BatchError::Timestamp(_)) => Code::INVALID_TIMESTAMP,
+        Error::Batch(BatchError::Invalid(_) | BatchError::Record(..)) => Code::INVALID_RECORD,
+        Error::Batch(BatchError::Timestamp(..)) => Code::INVALID_TIMESTAMP,
         Error::OnlyCompacted(_) | Error::BeingImported(_) | Error::QuotaExceeded { .. } => {
             Code::POLICY_VIOLATION
         }

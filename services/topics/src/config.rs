@@ -1,7 +1,6 @@
 //! A topic's configuration, under Kafka's keys.
 
 use crate::{Error, Result};
-use handle::db::log;
 use std::collections::BTreeMap;
 
 /// The keys that were set for a topic. All of them are known, and their values are valid.
@@ -91,7 +90,7 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         FOREVER,
         "How long new records may wait for compaction.",
     ),
-    key(BATCH_BYTES, Number(0), "4325376", "The largest batch, up to the default."),
+    key(BATCH_BYTES, Number(0), "4325376", "The largest batch. No batch may exceed 16 MiB."),
     key(
         "message.timestamp.type",
         Choice(&["CreateTime", "LogAppendTime"]),
@@ -264,9 +263,6 @@ impl Config {
 
     /// Lowers the values that an earlier version has accepted to what is guaranteed.
     pub(crate) fn cap(&mut self) {
-        if self.number(BATCH_BYTES) > Some(log::BODY_BYTES_MAX as u64) {
-            self.0.insert(BATCH_BYTES.into(), log::BODY_BYTES_MAX.to_string());
-        }
         if self.replicas_min() > MAJORITY {
             self.0.insert(MIN_INSYNC.into(), MAJORITY.to_string());
         }
@@ -309,11 +305,6 @@ impl ConfigKey {
                 let number = value.trim().parse().ok().filter(|it| (1..=MAJORITY).contains(it));
                 let why = format!("a batch waits for {MAJORITY} of {REPLICAS} replicas");
                 (number.map(|number| number.to_string()), format!("1 or 2, because {why}"))
-            }
-            Number(_) if self.name == BATCH_BYTES => {
-                let number = value.trim().parse().ok().filter(|it| *it <= log::BODY_BYTES_MAX);
-                let expected = format!("0 to {}, the largest batch of a log", log::BODY_BYTES_MAX);
-                (number.map(|number: usize| number.to_string()), expected)
             }
             Number(i64::MIN) => {
                 (value.trim().parse().ok().map(|it: i64| it.to_string()), "a whole number".into())

@@ -282,9 +282,10 @@ impl Partition {
             if record.offset != offset {
                 return invalid("its records' offsets are not consecutive");
             } else if needs_key && record.key.is_none() {
-                return invalid("a record has no key, and the topic is compacted");
+                let why = format!("record {offset} has no key, and the topic is compacted");
+                return Err(BatchError::Record(offset, why).into());
             }
-            allowed.check(record.timestamp_ms)?;
+            allowed.check(&record)?;
             latest_ms = latest_ms.max(record.timestamp_ms);
         }
         Ok(latest_ms)

@@ -4,7 +4,7 @@
 //! largest timestamp. For a record from the future, the log would be too early. So a topic
 //! remembers how far ahead its records have been, and its logs keep everything that much longer.
 
-use crate::records::BatchError;
+use crate::records::{BatchError, Record};
 use crate::{Config, Result, Topic, Topics};
 use std::ops::RangeInclusive;
 
@@ -35,7 +35,8 @@ impl Allowed {
         Allowed(earliest_ms..=limit(AFTER).map_or(i64::MAX, |ms| now_ms.saturating_add(ms)))
     }
 
-    pub fn check(&self, timestamp_ms: i64) -> std::result::Result<(), BatchError> {
+    pub fn check(&self, record: &Record) -> std::result::Result<(), BatchError> {
+        let Record { offset, timestamp_ms, .. } = *record;
         if timestamp_ms == NONE || self.0.contains(&timestamp_ms) {
             return Ok(());
         }
@@ -43,10 +44,13 @@ impl Allowed {
             true => ("least", self.0.start(), BEFORE),
             false => ("most", self.0.end(), AFTER),
         };
-        Err(BatchError::Timestamp(format!(
-            "a record has the timestamp {timestamp_ms}, expected at {side} {bound}; correct the \
+        Err(BatchError::Timestamp(
+            offset,
+            format!(
+                "record {offset} has the timestamp {timestamp_ms}, expected at {side} {bound}; correct the \
              producer's time, or raise {key}"
-        )))
+            ),
+        ))
     }
 }
 
@@ -100,7 +104,7 @@ mod tests {
         let (topics, new) = partition(&[]).await;
         let microseconds = [record("a", "1", 1_800_000_000_000_000)];
         let refused = new.produce(&microseconds).await;
-        assert!(matches!(refused, Err(Error::Batch(BatchError::Timestamp(_)))), "{refused:?}");
+        assert!(matches!(refused, Err(Error::Batch(BatchError::Timestamp(..)))), "{refused:?}");
         let next_year_ms = topics.now_ms().await.unwrap() as i64 + 365 * 86_400_000;
         new.produce(&[record("a", "1", next_year_ms)]).await.unwrap();
         let old = Arc::new(Topic { limits_ahead: false, ..Topic::clone(new.topic()) });

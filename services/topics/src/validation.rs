@@ -31,7 +31,7 @@ pub async fn check(decoder: &Decoder, topic: &Topic, batch: &Batch) -> Result<()
                         "the {part} of record {} does not fit {subject}: {why}",
                         record.offset
                     );
-                    return Err(BatchError::Invalid(why).into());
+                    return Err(BatchError::Record(record.offset, why).into());
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! What a client learns about the cluster: versions, brokers, topics and coordinators.
 //!
 //! Any node serves any partition. Metadata names the node that leads a partition's log, which saves
-//! a hop, but no request is refused for going elsewhere. Leaders therefore have no epochs.
+//! a hop, but no request is refused for going elsewhere. Metadata therefore has no epochs.
 
 use super::{Call, all};
 use crate::brokers;
@@ -10,6 +10,7 @@ use crate::errors::Refusal;
 use crate::permissions::{
     CLUSTER, CREATE, CREATE_ANY, Resource, SEE, SEE_GROUP, SEE_TRANSACTION, WRITE,
 };
+use crate::wire::codec::Codec;
 use crate::wire::*;
 use futures_util::FutureExt;
 use handle::db::log::{LogId, Placement};
@@ -22,7 +23,20 @@ use topics::{Config, Topic};
 /// With more topics than this, one list of all logs is cheaper than a list for each topic.
 const TOPICS_LISTED_SINGLY_MAX: usize = 8;
 
+/// The levels of Kafka 4.1, except that the second transaction protocol is not offered.
+const FEATURES: [(&str, i16); 4] = [
+    ("group.version", 1),
+    ("metadata.version", 27),
+    ("share.version", 1),
+    ("transaction.version", 1),
+];
+
 pub fn api_versions(is_supported: bool) -> ApiVersionsResponse {
+    let feature =
+        |(name, level): (&str, i16)| Feature { name: name.into(), level, same_level: level };
+    let mut features = Codec::writer(3, true);
+    features.write(&mut Vec::from(FEATURES.map(feature)));
+    let (features, epoch) = (features.finish(), 0_i64.to_be_bytes().to_vec());
     ApiVersionsResponse {
         error: if is_supported { Code::NONE } else { Code::UNSUPPORTED_VERSION },
         apis: APIS
@@ -30,6 +44,8 @@ pub fn api_versions(is_supported: bool) -> ApiVersionsResponse {
             .map(|&(api, min, max, _)| ApiRange { key: api as i16, min, max })
             .collect(),
         throttle_ms: 0,
+        // The supported features, the epoch of the finalized ones, and those.
+        features: Tags(vec![features.clone(), epoch, features]),
     }
 }
 

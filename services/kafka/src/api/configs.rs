@@ -5,6 +5,7 @@ use super::admin::{replicas, update};
 use super::membership::SESSION_TIMEOUTS_MS;
 use super::{Call, all, group_settings, in_order, repeated};
 use crate::errors::Refusal;
+use crate::frames::FRAME_BYTES_MAX;
 use crate::permissions::{CONFIGURE, SEE_CONFIGS};
 use crate::transactions::TIMEOUT_MS_MAX;
 use crate::wire::*;
@@ -48,7 +49,7 @@ pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeC
         let mut found = match kind {
             TOPIC => topic_configs(call, &name, request.with_documentation).await,
             GROUP => group_configs(call, &name).await,
-            BROKER if is_own(&name) => Ok(broker_configs(call).await),
+            BROKER if is_own(&name) => Ok(broker_configs(call, &name).await),
             _ => Err(Refusal::new(
                 Code::INVALID_REQUEST,
                 "only topics, groups and brokers have configurations",
@@ -215,33 +216,45 @@ async fn topic_configs(
     Ok(shown_keys().map(describe).collect())
 }
 
-/// What tools and stream frameworks ask a broker.
-async fn broker_configs(call: &Call) -> Vec<DescribedConfig> {
+/// What tools and stream frameworks ask a broker. Without an `id`, they ask for the defaults of all.
+async fn broker_configs(call: &Call, id: &str) -> Vec<DescribedConfig> {
     let (options, defaults) = (&call.broker.options, Config::default());
     let (of_topics, ms) =
         (|key| defaults.get(key).to_owned(), |it: Duration| it.as_millis().to_string());
     let replicas = replicas(call).await.to_string();
+    let hours = |key| (defaults.number(key).unwrap_or(0) / 3_600_000).to_string();
+    let ids = ["broker.id", "node.id"].into_iter().filter(|_| !id.is_empty());
     let configs = [
         ("auto.create.topics.enable", options.auto_create_topics.to_string()),
         ("compression.type", of_topics("compression.type")),
         ("default.replication.factor", replicas.clone()),
         ("delete.topic.enable", "true".into()),
+        ("group.coordinator.rebalance.protocols", "classic,consumer,share".into()),
         ("group.consumer.heartbeat.interval.ms", ms(options.heartbeat_interval)),
         ("group.consumer.session.timeout.ms", ms(options.session_timeout)),
         ("group.initial.rebalance.delay.ms", ms(options.initial_rebalance_delay)),
         ("group.max.session.timeout.ms", SESSION_TIMEOUTS_MS.end().to_string()),
         ("group.min.session.timeout.ms", SESSION_TIMEOUTS_MS.start().to_string()),
         ("log.cleaner.delete.retention.ms", of_topics("delete.retention.ms")),
+        ("log.cleaner.enable", "true".into()),
+        ("log.cleaner.max.compaction.lag.ms", of_topics("max.compaction.lag.ms")),
+        ("log.cleaner.min.cleanable.ratio", of_topics("min.cleanable.dirty.ratio")),
+        ("log.cleaner.min.compaction.lag.ms", of_topics("min.compaction.lag.ms")),
         ("log.cleanup.policy", of_topics("cleanup.policy")),
+        ("log.dirs", "segments".into()),
         ("log.message.timestamp.type", of_topics("message.timestamp.type")),
         ("log.retention.bytes", of_topics("retention.bytes")),
+        ("log.retention.hours", hours("retention.ms")),
         ("log.retention.ms", of_topics("retention.ms")),
+        ("log.roll.hours", hours("segment.ms")),
         ("log.segment.bytes", of_topics("segment.bytes")),
         ("message.max.bytes", of_topics("max.message.bytes")),
         ("min.insync.replicas", of_topics("min.insync.replicas")),
         ("num.partitions", options.partitions.to_string()),
         ("offsets.retention.minutes", (options.offsets_retention_ms / 60_000).to_string()),
         ("offsets.topic.replication.factor", replicas.clone()),
+        ("process.roles", "broker,controller".into()),
+        ("socket.request.max.bytes", FRAME_BYTES_MAX.to_string()),
         ("transaction.max.timeout.ms", TIMEOUT_MS_MAX.to_string()),
         ("transaction.state.log.replication.factor", replicas),
         ("unclean.leader.election.enable", "false".into()),
@@ -254,5 +267,5 @@ async fn broker_configs(call: &Call) -> Vec<DescribedConfig> {
         kind: STRING,
         ..default()
     };
-    configs.map(describe).into()
+    ids.map(|key| (key, id.to_owned())).chain(configs).map(describe).collect()
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{OnceCell, oneshot};
 use topics::held::Held;
-use topics::records::Batch;
+use topics::records::{Batch, BatchError};
 use topics::{Topic, TopicType};
 
 /// Keeps a connection's batches for each partition in order. It holds the end of the last one.
@@ -30,6 +30,30 @@ struct Producing<'a> {
     call: &'a Call,
     request: &'a ProduceRequest,
     transaction: OnceCell<Result<State, Code>>,
+}
+
+/// Why a batch was refused, with the position of the first record that is to blame.
+struct Refused {
+    refusal: Refusal,
+    record: Option<u64>,
+}
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Refused {
+        Refused { refusal, record: None }
+    }
+}
+
+impl From<topics::Error> for Refused {
+    fn from(error: topics::Error) -> Refused {
+        let record = match error {
+            topics::Error::Batch(BatchError::Record(at, _) | BatchError::Timestamp(at, _)) => {
+                Some(at)
+            }
+            _ => None,
+        };
+        Refused { refusal: error.into(), record }
+    }
 }
 
 /// Gives a request's batches their places at once, and returns the work of appending them.
@@ -103,9 +127,12 @@ impl Producing<'_> {
         if let Some(previous) = turn.previous.take() {
             previous.await.ok();
         }
-        self.append(topic, asked).await.unwrap_or_else(|Refusal { error, message }| {
+        self.append(topic, asked).await.unwrap_or_else(|Refused { refusal, record }| {
             self.call.broker.metrics.refused_batches.add(1);
-            ProducedPartition { index: asked.index, error, message, ..default() }
+            let Refusal { error, message } = refusal;
+            let name = |index: u64| RecordError { index: index as i32, message: message.clone() };
+            let record_errors = Vec::from_iter(record.map(name));
+            ProducedPartition { index: asked.index, error, message, record_errors, ..default() }
         })
     }
 
@@ -113,9 +140,9 @@ impl Producing<'_> {
         &self,
         topic: &Result<Arc<Topic>, Refusal>,
         asked: &ProducePartition,
-    ) -> Result<ProducedPartition, Refusal> {
+    ) -> Result<ProducedPartition, Refused> {
         if !(-1..=1).contains(&self.request.acks) {
-            return Err(Code::INVALID_REQUIRED_ACKS.into());
+            return Err(Refusal::from(Code::INVALID_REQUIRED_ACKS).into());
         }
         let partition = self.call.partition(topic, asked.index).await?;
         // The second of two nodes is an asynchronous replica. As in Kafka, a partition with a single
@@ -126,7 +153,7 @@ impl Producing<'_> {
         {
             let why = "two nodes keep only one replica in sync; add a third, or set the topic's \
                        min.insync.replicas to 1";
-            return Err(Refusal::new(Code::NOT_ENOUGH_REPLICAS, why));
+            return Err(Refusal::new(Code::NOT_ENOUGH_REPLICAS, why).into());
         }
         let batch = Batch::parse(asked.records.clone()).map_err(topics::Error::from)?;
         let (broker, count) = (&self.call.broker, batch.record_count());

@@ -1,14 +1,16 @@
 //! The messages with which a client connects and finds its way around the cluster.
 
 use super::Code;
-use super::codec::message;
+use super::codec::{Tags, message};
 use bytes::Bytes;
 
 message! {
     /// Only its first versions, since we need nothing of the later ones.
     ApiVersionsRequest {}
-    ApiVersionsResponse { error: Code, apis: Vec<ApiRange>, throttle_ms: i32 [1..] }
+    ApiVersionsResponse { error: Code, apis: Vec<ApiRange>, throttle_ms: i32 [1..], features: Tags }
     ApiRange { key: i16, min: i16, max: i16 }
+    /// A range of levels, which here is always a single one.
+    Feature { name: String, level: i16, same_level: i16 }
 
     SaslHandshakeRequest { mechanism: String }
     SaslHandshakeResponse { error: Code, mechanisms: Vec<String> }

@@ -4,7 +4,7 @@
 //! them. One function, [`Field::code`], then reads it or writes it, depending on the [`Codec`].
 //!
 //! From a certain version on, each API is *flexible*: lengths are varints, and every structure ends
-//! with tagged fields. We skip the tagged fields that we read, and write none.
+//! with tagged fields. We skip the tagged fields that we read, and write only [`Tags`].
 //!
 //! No length on the wire reserves memory. An array grows as its elements are read, and one message
 //! may have only [`ELEMENTS_MAX`] elements in all of its arrays.
@@ -37,6 +37,8 @@ pub struct Codec {
     /// What it writes for a field `throttle_ms`, unless that is 0.
     pub throttle_ms: i32,
     direction: Direction,
+    /// The tagged fields of the structure that is being written.
+    tags: Vec<Vec<u8>>,
 }
 
 #[derive(Debug)]
@@ -93,18 +95,24 @@ impl Codec {
     /// A codec that reads `input`.
     pub fn reader(input: Bytes, version: i16, flexible: bool) -> Codec {
         let direction = Direction::Read { input, elements_left: ELEMENTS_MAX };
-        Codec { version, flexible, throttle_ms: 0, direction }
+        Codec { version, flexible, throttle_ms: 0, direction, tags: Vec::new() }
     }
 
     /// A codec that reads what we stored ourselves, in the flexible encoding.
     pub fn stored_reader(input: Bytes, version: i16) -> Codec {
         let direction = Direction::Read { input, elements_left: usize::MAX };
-        Codec { version, flexible: true, throttle_ms: 0, direction }
+        Codec { version, flexible: true, throttle_ms: 0, direction, tags: Vec::new() }
     }
 
     /// A codec that writes.
     pub fn writer(version: i16, flexible: bool) -> Codec {
-        Codec { version, flexible, throttle_ms: 0, direction: Direction::Write(Rope::default()) }
+        Codec {
+            version,
+            flexible,
+            throttle_ms: 0,
+            direction: Direction::Write(Rope::default()),
+            tags: Vec::new(),
+        }
     }
 
     /// Reads the next value.
@@ -134,10 +142,15 @@ impl Codec {
 
     /// The end of a structure.
     pub fn tagged_fields(&mut self) -> Result<(), Malformed> {
+        let mut tags = std::mem::take(&mut self.tags);
         if self.flexible {
-            for _ in 0..self.varint(0)? {
-                let (_tag, length) = (self.varint(0)?, self.varint(0)?);
-                self.take(length as usize)?;
+            for tag in 0..self.varint(tags.len() as u32)? {
+                let value = tags.get_mut(tag as usize).map_or(&mut [][..], |it| it);
+                let (_tag, length) = (self.varint(tag)?, self.varint(value.len() as u32)?);
+                match self.is_reading() {
+                    true => drop(self.take(length as usize)?),
+                    false => self.fixed(value)?,
+                }
             }
         }
         Ok(())
@@ -331,6 +344,17 @@ impl<T: Field> Field for Option<Vec<T>> {
             Some(count) => codec.elements(self.get_or_insert_default(), count),
             None => Ok(()),
         }
+    }
+}
+
+/// The encoded values of the tags from 0 on. It must be the last field of its structure.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Tags(pub Vec<Vec<u8>>);
+
+impl Field for Tags {
+    fn code(&mut self, codec: &mut Codec) -> Result<(), Malformed> {
+        codec.tags.clone_from(&self.0);
+        Ok(())
     }
 }
 

@@ -15,7 +15,7 @@ mod users;
 pub use admin::*;
 pub use cluster::*;
 pub use code::Code;
-pub use codec::ByTopic;
+pub use codec::{ByTopic, Tags};
 pub use groups::*;
 pub use records::*;
 pub use replicas::*;

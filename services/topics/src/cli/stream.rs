@@ -106,7 +106,7 @@ pub fn produce(args: &Produce, remote: &dyn Remote) -> Result<(), Failed> {
 fn read_all() -> Result<Vec<u8>, Failed> {
     let mut value = Vec::new();
     match io::stdin().take(BODY_BYTES_MAX as u64).read_to_end(&mut value).map_err(unreadable)? {
-        BODY_BYTES_MAX => Err(usage("stdin is longer than a record may be (4 MiB)")),
+        BODY_BYTES_MAX => Err(usage("stdin is longer than a record may be (16 MiB)")),
         _ => Ok(value),
     }
 }
@@ -129,7 +129,7 @@ impl Produce {
                 0 => break,
                 BODY_BYTES_MAX => {
                     return Err(usage(format!(
-                        "line {number} is longer than a record may be (4 MiB)"
+                        "line {number} is longer than a record may be (16 MiB)"
                     )));
                 }
                 _ => {}

@@ -411,5 +411,5 @@ pub(crate) fn due_ms(record: &Record, now_ms: u64) -> Result<u64> {
     let due_ms = str::from_utf8(text).ok().and_then(|it| start_ms.checked_add(it.parse().ok()?));
     let why = || format!("the header {name} must be decimal milliseconds, at most a year ahead");
     let valid = due_ms.filter(|due_ms| *due_ms <= now_ms + DELAY_MS_MAX);
-    Ok(valid.ok_or_else(|| BatchError::Invalid(why()))?.max(now_ms))
+    Ok(valid.ok_or_else(|| BatchError::Record(record.offset, why()))?.max(now_ms))
 }

@@ -39,7 +39,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// The largest body: the largest batch in base64, with room to spare.
-const BODY_BYTES_MAX: usize = 16 << 20;
+/// It holds the largest batch in Base64.
+const BODY_BYTES_MAX: usize = 24 << 20;
 
 type Answer = Result<Json<Value>, Failure>;
 

@@ -106,8 +106,11 @@ impl Queue {
     /// copy comes first, so a crash can leave a second copy but never lose the message.
     pub(super) async fn bury(&self, entry: &Entry, now_ms: u64) -> Result<bool> {
         let topics = &self.queues.topics;
-        let topic =
-            topics.catalog().get_or_create(&self.dead_topic(), 1, Config::default()).await?;
+        let mut config = Config::default();
+        if self.topic.config.batch_bytes_max() > config.batch_bytes_max() {
+            config.set("max.message.bytes", self.topic.config.explicit("max.message.bytes"))?;
+        }
+        let topic = topics.catalog().get_or_create(&self.dead_topic(), 1, config).await?;
         let mut copy = None;
         if let Some(mut record) = self.record(entry.position, entry.copy).await? {
             record.headers.retain(|(name, _)| name != ORIGIN_HEADER);

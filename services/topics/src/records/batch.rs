@@ -210,13 +210,14 @@ impl Batch {
         })
     }
 
-    /// Appends a stored batch to a reply, with the offset that its log gave it.
+    /// Appends a stored batch to a reply, with the offset that its log gave it. Acknowledged records
+    /// are never truncated, so all have the leader epoch 0.
     pub fn serve(stored: &[u8], base_offset: u64, out: &mut Vec<u8>) {
         let start = out.len();
         out.put_slice(stored);
         if stored.len() >= RECORDS {
             set(&mut out[start..], 0, &base_offset.to_be_bytes());
-            set(&mut out[start..], LEADER_EPOCH, &(-1_i32).to_be_bytes());
+            set(&mut out[start..], LEADER_EPOCH, &0_i32.to_be_bytes());
         }
     }
 

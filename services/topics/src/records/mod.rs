@@ -40,8 +40,11 @@ pub enum BatchError {
     Corrupt(String),
     /// The batch is cut short, or its content breaks a rule of the format.
     Invalid(String),
-    /// A record's timestamp is further from the cluster's time than its topic allows.
-    Timestamp(String),
+    /// The record at this position breaks a rule of its topic.
+    Record(u64, String),
+    /// The timestamp of the record at this position is further from the cluster's time than its
+    /// topic allows.
+    Timestamp(u64, String),
     /// It decompresses to more than [`DECOMPRESSED_BYTES_MAX`].
     TooLarge,
     /// The node has no memory to decompress it now. The batch may be intact.
@@ -52,7 +55,9 @@ impl fmt::Display for BatchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             BatchError::Corrupt(why) => write!(f, "the record batch is corrupt: {why}"),
-            BatchError::Invalid(why) | BatchError::Timestamp(why) => {
+            BatchError::Invalid(why)
+            | BatchError::Record(_, why)
+            | BatchError::Timestamp(_, why) => {
                 write!(f, "the record batch is invalid: {why}")
             }
             BatchError::Interrupted(why) => why.fmt(f),
