@@ -14,7 +14,12 @@ import fastavro
 import jsonschema
 import requests
 import thriftpy2
-from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, SchemaRegistryError
+from confluent_kafka.schema_registry import (
+    Schema,
+    SchemaRegistryClient,
+    SchemaRegistryError,
+    ServerConfig,
+)
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
@@ -178,6 +183,7 @@ def administration():
     refused(40408, client().get_compatibility, subject)
     refused(42203, client().set_compatibility, subject, "SOME")
     client().set_compatibility(subject, "FORWARD")
+    assert client().set_config(subject, ServerConfig()).compatibility is None
     assert client(1).get_compatibility(subject) == "FORWARD"
     assert client(2).get_compatibility() == "BACKWARD"
     client().register_schema(subject, second)

@@ -11,7 +11,13 @@ pub async fn level(call: Call) -> Result<Reply> {
     let level: Level = match call.method {
         Method::PUT => {
             let subject = call.subject(&CONFIGURE)?;
-            let level = given(&call, "compatibility", Code::InvalidLevel)?;
+            check_names(&call, "compatibility", Code::InvalidLevel)?;
+            let mut keys = ["compatibility", "compatibilityLevel"].into_iter();
+            let Some(key) = keys.find(|key| !call.body[key].is_null()) else {
+                // As in Confluent's registry, what is not given stays as it is.
+                return Ok(Reply(call.body.as_object().cloned().unwrap_or_default().into()));
+            };
+            let level = given(&call, key, Code::InvalidLevel)?;
             registry.set_level(subject, Some(level)).await?;
             return Ok(Reply(json!({"compatibility": level})));
         }
@@ -29,6 +35,7 @@ pub async fn mode(call: Call) -> Result<Reply> {
     let mode: Mode = match call.method {
         Method::PUT => {
             let subject = call.subject(&CONFIGURE)?;
+            check_names(&call, "mode", Code::InvalidMode)?;
             let mode = given(&call, "mode", Code::InvalidMode)?;
             registry.set_mode(subject, Some(mode), call.flag("force")).await?;
             mode
@@ -56,13 +63,17 @@ fn or_default<T: Setting>(subject: &str, value: Option<T>, missing: Code) -> Res
     value.ok_or_else(|| missing.because(format!("Subject '{subject}' has no setting of its own.")))
 }
 
-fn given<T: Setting>(call: &Call, key: &str, invalid: Code) -> Result<T> {
+fn check_names(call: &Call, key: &str, invalid: Code) -> Result<()> {
     // Every lookup is normalized already.
     let is_known = |name: &str| name == key || name == "normalize" || name == "compatibilityLevel";
     let mut entries = call.body.as_object().into_iter().flatten();
     if let Some((name, _)) = entries.find(|(name, value)| !is_known(name) && !value.is_null()) {
         return Err(invalid.because(format!("The setting {name} is not supported.")));
     }
+    Ok(())
+}
+
+fn given<T: Setting>(call: &Call, key: &str, invalid: Code) -> Result<T> {
     let word = call.body[key].as_str().unwrap_or_default().to_uppercase();
     serde_json::from_value(word.into())
         .map_err(|why| invalid.because(format!("Invalid {key}: {why}")))
