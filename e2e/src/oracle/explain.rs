@@ -165,7 +165,7 @@ fn shared_integers(request: &Request, redis: &[u8], ours: &[u8]) -> bool {
 fn idle_time(request: &Request, redis: &[u8], ours: &[u8]) -> bool {
     request.is("OBJECT IDLETIME")
         && matches!(integer(redis), Some(0..))
-        && (integer(ours) == Some(0) || ours.starts_with(b"-ERR idle time not tracked"))
+        && matches!(integer(ours), Some(0..))
 }
 
 /// Redis counts keys that ended until it happens to remove them.

@@ -67,13 +67,12 @@ fn a_copy_from_a_bucket_reaches_its_database_and_sends_the_expired_event() {
 }
 
 #[test]
-fn notifications_that_would_never_come_are_refused() {
+fn tracking_is_refused_in_a_bucket_and_every_class_of_events_is_accepted() {
     let servers = Servers::start(1);
     servers.tell(0, &["bucket", "create", "accounts", "--shards", "1"]);
     let mut conn = Conn::open(servers.address(0), Duration::from_secs(60)).unwrap();
     let mut ask = |line: &str| conn.call(&Vec::from_iter(line.split(' '))).unwrap().text();
-    assert!(ask("CONFIG SET notify-keyspace-events KEn").contains("missed or new keys"));
-    assert_eq!(ask("CONFIG SET notify-keyspace-events KEA"), "OK");
+    assert_eq!(ask("CONFIG SET notify-keyspace-events KEAmn"), "OK");
     for line in ["CLIENT TRACKING ON", "SELECT accounts", "SET a 1"] {
         assert_eq!(ask(line), "OK", "{line}");
     }

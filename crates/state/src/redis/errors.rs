@@ -42,11 +42,6 @@ pub const WRONG_TYPE: CommandError =
     CommandError::of("WRONGTYPE Operation against a key holding the wrong kind of value");
 /// The key must exist.
 pub const NO_SUCH_KEY: CommandError = CommandError::of("ERR no such key");
-/// What OBJECT IDLETIME says of a key that may have been read since its last write.
-pub const NO_IDLE_TIME: CommandError = CommandError::of(
-    "ERR idle time not tracked: reads are not recorded. To remove keys that nobody uses, give them a \
-     TTL and renew it when you read them, as GETEX does.",
-);
 /// What OBJECT FREQ says of every key.
 pub const NO_FREQUENCY: CommandError = CommandError::of(
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when \

@@ -4,7 +4,7 @@
 //! command's own answer of that, which then needs no more than to be written (or to be handed to a
 //! script).
 
-use super::errors::{NO_IDLE_TIME, refusal};
+use super::errors::refusal;
 use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use base::Bytes;
@@ -20,8 +20,7 @@ pub enum Shape {
     OneOrZero,
     /// Milliseconds as seconds, rounded to the nearest; negative numbers are signs and stay.
     Seconds,
-    /// Milliseconds since the last write, as the seconds since the last access. Reads are not
-    /// recorded, so that is known only during the first second.
+    /// Milliseconds since the last write, as whole seconds. Reads are not recorded.
     IdleTime,
     /// A list as a map.
     Map,
@@ -51,8 +50,7 @@ impl Shape {
             (Shape::Seconds, Answer::Integer(ms @ 0..)) => {
                 Answer::Integer(ms.saturating_add(500) / 1000)
             }
-            (Shape::IdleTime, Answer::Integer(..1000)) => Answer::Integer(0),
-            (Shape::IdleTime, Answer::Integer(_)) => Answer::Error(NO_IDLE_TIME.into_bytes()),
+            (Shape::IdleTime, Answer::Integer(ms)) => Answer::Integer(ms / 1000),
             (Shape::Map, Answer::List(list)) => Answer::Map(list),
             (Shape::ErrorIfExists(_) | Shape::OneIfExists, Answer::Integer(0)) => Answer::Nil,
             (Shape::ErrorIfExists(wrong), Answer::Integer(_)) => Answer::Error(wrong.into_bytes()),

@@ -167,11 +167,6 @@ pub fn set(server: &mut Server, args: &[Bytes]) -> Plan {
         Change::Idle(EVENTS, letters) => Events::of(letters.as_bytes()),
         _ => None,
     });
-    if events.is_some_and(|events| events.has(b'm') || events.has(b'n')) {
-        let why = "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - \
-                   there are no events for missed or new keys; remove the classes m and n";
-        return Err(why.into());
-    }
     changes.into_iter().for_each(|change| change.make(server));
     Ok((Call::Channel(Box::new(channel::Call::Events(events))), Format::Done))
 }
