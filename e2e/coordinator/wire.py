@@ -389,10 +389,9 @@ class Operators(unittest.TestCase):
             found = requests.get(f"{DTM[0]}/all", asked).json()["transactions"]
             self.assertEqual(name in [txn["gid"] for txn in found], expected, asked)
 
-    def test_headers_that_would_not_be_passed_on_are_refused(self):
+    def test_an_option_that_dtm_has_dropped_is_ignored(self):
         answer = post("prepare", gid=gid(), trans_type="xa", passthrough_headers=["X-Tenant"])
-        self.assertEqual(answer.status_code, 400)
-        self.assertIn("branch_headers", answer.json()["message"])
+        self.assertEqual(answer.status_code, 200)
 
 
 if __name__ == "__main__":

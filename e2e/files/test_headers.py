@@ -100,7 +100,8 @@ def test_like_minio_settings_that_were_never_made(s3, bucket):
 
 
 def test_a_request_that_expects_another_owner_is_denied(s3, bucket):
-    owner, other = s3.get_bucket_acl(Bucket=bucket)["Owner"]["ID"], "111122223333"
+    owner, other = s3.get_bucket_acl(Bucket=bucket)["Owner"]["ID"], "someone-else"
+    s3.put_object(Bucket=bucket, Key="k", Body=b"first", ExpectedBucketOwner="111122223333")
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept", ExpectedBucketOwner=owner)
     copy = {"Key": "copy", "CopySource": f"{bucket}/k", "ExpectedSourceBucketOwner": other}
     for call, fields in [

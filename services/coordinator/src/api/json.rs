@@ -46,10 +46,6 @@ impl Fields {
                 return Err(Error::invalid("protocol", problem));
             }
         };
-        if !self.take::<Vec<String>>("passthrough_headers")?.is_empty() {
-            let problem = "is not supported; give the headers with their values in branch_headers";
-            return Err(Error::invalid("passthrough_headers", problem));
-        }
         let payloads = self.payloads()?;
         Ok(Request {
             gid: self.take("gid")?,

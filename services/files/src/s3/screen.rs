@@ -217,7 +217,9 @@ pub fn check_headers(api: &Api, headers: &HeaderMap, may_append: bool) -> Result
             "acl" => drop(acls::of_headers(headers)?),
             "expected-bucket-owner" | "source-expected-bucket-owner" => {
                 let why = "The bucket has another owner than expected. GetBucketAcl shows its ID.";
-                ensure(value == OWNER, Code::AccessDenied, why)?;
+                // The cluster is a single account, which has whatever number a client knows it by.
+                let is_account = value.len() == 12 && value.bytes().all(|it| it.is_ascii_digit());
+                ensure(value == OWNER || is_account, Code::AccessDenied, why)?;
             }
             "storage-class" => drop(attributes::storage_class_of(headers)?),
             "content-sha256" => {
