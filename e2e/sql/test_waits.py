@@ -121,3 +121,48 @@ def test_a_definition_behind_the_global_read_lock_times_out_and_can_be_killed(db
         finally:
             rows(db, "UNLOCK TABLES")
     assert rows(db, "SHOW TABLES") == []
+
+
+def begin(database, level="READ COMMITTED"):
+    """A transaction that fails instead of waiting for long."""
+    session = connect(database=database)
+    rows(session, f"SET SESSION TRANSACTION ISOLATION LEVEL {level}")
+    rows(session, "SET innodb_lock_wait_timeout = 1")
+    rows(session, "BEGIN")
+    return session
+
+
+@pytest.mark.parametrize(
+    ("level", "key"),
+    [
+        ("READ COMMITTED", "PRIMARY KEY"),
+        ("READ COMMITTED", "UNIQUE"),
+        ("REPEATABLE READ", "PRIMARY KEY"),
+    ],
+)
+def test_two_transactions_ignore_the_same_duplicates(db, database, level, key):
+    rows(db, f"CREATE TABLE tags (name VARCHAR(9) {key}, n INT, KEY (n))")
+    rows(db, "INSERT INTO tags VALUES ('a', 0), ('b', 0)")
+    with begin(database, level) as first, begin(database, level) as second:
+        for session, name in [(first, "a"), (second, "b"), (first, "b"), (second, "a")]:
+            rows(session, f"INSERT IGNORE INTO tags VALUES ('{name}', 1)")
+            assert [warning[1] for warning in rows(session, "SHOW WARNINGS")] == [1062]
+        assert error_of(rows, second, "DELETE FROM tags WHERE name = 'a'") == 1205
+        rows(first, "INSERT IGNORE INTO tags VALUES ('a', 2), ('c', 2), ('c', 3)")
+        rows(first, "COMMIT")
+    assert rows(db, "SELECT * FROM tags ORDER BY name") == [("a", 0), ("b", 0), ("c", 2)]
+
+
+@pytest.mark.parametrize("key", ["PRIMARY KEY", "UNIQUE"])
+@pytest.mark.parametrize(
+    "search", ["DELETE FROM t {}", "UPDATE t SET n = 1 {}", "SELECT * FROM t {} FOR UPDATE"]
+)
+def test_read_committed_locks_a_missing_key_only_behind_its_insert(db, database, key, search):
+    rows(db, f"CREATE TABLE t (id INT {key}, n INT)")
+    rows(db, "INSERT INTO t VALUES (1, 0)")
+    with begin(database) as first, begin(database) as second:
+        rows(first, search.format("WHERE id IN (1, 2, 3)"))
+        rows(second, "INSERT INTO t VALUES (3, 0)")
+        assert error_of(rows, second, search.format("WHERE id = 1")) == 1205
+        assert error_of(rows, first, search.format("WHERE id IN (2, 3)")) == 1205
+        rows(second, "INSERT INTO t VALUES (2, 0)")

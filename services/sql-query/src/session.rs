@@ -224,6 +224,8 @@ pub struct Settings {
     pub select_limit: u64,
     /// Whether a query's rows are stored, so that strict mode holds for it. Default: false.
     pub stores_result: bool,
+    /// Whether the transaction ends with the statement. Default: false.
+    pub is_autocommit: bool,
     /// Set for the statements of a stored function or a trigger. Default: none.
     pub enclosing: Option<Enclosing>,
     /// `cte_max_recursion_depth`. Default: 1000, as in MySQL.
@@ -255,6 +257,7 @@ impl Default for Settings {
             stores_positive_zero: false,
             select_limit: u64::MAX,
             stores_result: false,
+            is_autocommit: false,
             enclosing: None,
             recursion_depth_max: 1000,
             rows_examined_max: u64::MAX,

@@ -25,6 +25,7 @@ impl sql_query::Session for Session {
     fn settings(&self) -> Settings {
         let mut settings = self.variables.settings.clone();
         settings.report_changes = binlog::records_rows(self);
+        settings.is_autocommit = self.transactions.enclosing().is_none();
         // `sql_select_limit` does not hold within a CALL. In MySQL, it does limit the cursors of a
         // function or a trigger that runs outside of one.
         if self.programs.is_in_procedure() {

@@ -277,7 +277,7 @@ impl Page {
     }
 }
 
-fn only(key: &Bytes) -> KeyRange {
+pub(super) fn only(key: &Bytes) -> KeyRange {
     KeyRange { start: key.clone(), end: Some([&key[..], &[0]].concat().into()) }
 }
 

@@ -111,6 +111,10 @@ impl<'p> ScanCursor<'p> {
         let are_short = spans.iter().all(|it| it.index != PRIMARY) || !may_have_large_rows(scan);
         self.reader.spans = spans.into();
         self.reader.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
+        // That takes a further read, which does not pay for a lock that ends with the statement.
+        self.reader.spares_missing = isolation == Isolation::ReadCommitted
+            && !run.settings.is_autocommit
+            && scan.layout.table.kind == TableKind::Stored;
         self.reader.reads_ahead =
             are_short && self.reader.locking.is_none() && run.settings.optimizer.mrr;
         if let Some(condition) = &scan.search

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use resources::memory::Charge;
-use sql_store::{Direction, Isolation, Mode, View, Wait};
+use sql_store::{Direction, Isolation, Locked, Mode, View, Wait};
 use sql_types::{Error, Result, Value};
 
 use super::values::forgive;
@@ -106,6 +106,15 @@ impl<'c> Change<'c> {
         self.old.is_none_or(|old| old.row.key != *key).then_some(key)
     }
 
+    /// Returns the new keys whose existence shows a duplicate, each with its index.
+    fn unique_keys(self, target: &Target) -> impl Iterator<Item = (usize, &'c Bytes)> {
+        let primary = self.new_key().filter(|_| !target.layout.has_row_ids());
+        let entries = self.entries(target).filter_map(|(at, _, new)| {
+            new.filter(|it| it.unique && is_complete(target, at)).map(|it| (at, &it.key))
+        });
+        primary.map(|key| (PRIMARY, key)).into_iter().chain(entries)
+    }
+
     /// Returns the keys that note the change for a [rebuild](super::rebuild) of the table.
     fn log_keys(self, target: &Target) -> impl Iterator<Item = Bytes> {
         let rows = self.old.map(|old| &old.row.key).into_iter().chain(self.new_key());
@@ -121,6 +130,8 @@ pub(super) struct Editor<'w> {
     pub stamps_late: bool,
     /// The current values of keys that are locked exclusively.
     known: HashMap<Bytes, Option<Bytes>>,
+    /// Primary and unique keys that exist and have a shared lock, with their values.
+    taken: HashMap<Bytes, Bytes>,
     /// Keys of parent rows or of their unique entries that exist and are locked.
     pub parents: HashSet<Bytes>,
     /// Beginnings of child keys that are known to have no row, for parents about to be deleted.
@@ -139,6 +150,7 @@ impl<'w> Editor<'w> {
             stamps_late: false,
             written: Charge::default(),
             known: HashMap::new(),
+            taken: HashMap::new(),
             parents,
             childless,
             newer,
@@ -182,9 +194,36 @@ impl<'w> Editor<'w> {
         Ok(())
     }
 
+    /// Removes the inserts that have a duplicate. As in InnoDB, that gets only a shared lock, so
+    /// that many transactions can ignore the same row.
+    pub async fn leave_out_duplicates(
+        &mut self,
+        inserts: &mut Vec<Change<'_>>,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let (target, transaction) = (self.writer.own(), run.transaction);
+        let keys = inserts.iter().flat_map(|it| it.unique_keys(target));
+        let keys = Vec::from_iter(keys.map(|(_, key)| key.clone()));
+        let values = transaction.get_many(&keys, View::Newest).await.map_err(store_error)?;
+        let keys =
+            Vec::from_iter(keys.into_iter().zip(values).filter_map(|(key, it)| it.and(Some(key))));
+        if !keys.is_empty() {
+            let locked =
+                transaction.lock_and_get(&keys, Mode::Shared, Wait::For(run.settings.lock_wait));
+            for (key, locked) in keys.iter().zip(locked.await.map_err(store_error)?) {
+                if let Locked::Value(Some(value)) = locked {
+                    self.taken.insert(key.clone(), value);
+                }
+            }
+        }
+        inserts.retain(|it| !it.unique_keys(target).any(|(_, key)| self.taken.contains_key(key)));
+        Ok(())
+    }
+
     /// Forgets what was read for the last batch.
     pub fn clear(&mut self) {
         self.known.clear();
+        self.taken.clear();
         self.parents.clear();
         self.childless.clear();
     }
@@ -283,6 +322,15 @@ impl<'w> Editor<'w> {
     ) -> Result<Option<(usize, Bytes)>> {
         let (at, target) = (target, &self.writer.targets[target]);
         change.check_enforceable(target)?;
+        if change.old.is_none() && !self.taken.is_empty() {
+            for (index, key) in change.unique_keys(target) {
+                match self.taken.get(key) {
+                    Some(_) if index == PRIMARY => return Ok(Some((index, key.clone()))),
+                    Some(entry) => return Ok(Some((index, target.layout.decode_entry(entry)?.0))),
+                    None => {}
+                }
+            }
+        }
         self.lock(target, &[change], run).await?;
         if let Some(key) = change.new_key().filter(|key| self.value(key).is_some()) {
             return Ok(Some((PRIMARY, key.clone())));

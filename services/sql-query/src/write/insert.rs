@@ -341,9 +341,14 @@ impl<'w> Inserter<'w> {
             Image::of_values(target, values, &target.layout.row_id_key(row_id), run)
         });
         let images = images.collect::<Result<Vec<Image>>>()?;
-        let changes: Vec<_> =
+        let mut changes: Vec<_> =
             images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
         self.editor.clear();
+        // That takes a further read, which a bulk load is spared.
+        if self.ignores() && changes.len() < BATCH_ROWS && target.table().kind == TableKind::Stored
+        {
+            Box::pin(self.editor.leave_out_duplicates(&mut changes, run)).await?;
+        }
         self.editor.prepare(OWN, &changes, run).await?;
         if self.upsert.is_some() || self.on_duplicate == OnDuplicate::Replace {
             let mut existing = Vec::new();

@@ -35,12 +35,24 @@ pub(super) struct Reader<'p> {
     pub step: usize,
     /// Whether its ranges may be read together with the keys between them.
     pub reads_ahead: bool,
+    /// Whether a key that is looked up stays unlocked if it does not exist.
+    pub spares_missing: bool,
 }
 
 impl<'p> Reader<'p> {
     pub fn new(scan: &'p Scan) -> Reader<'p> {
         let (spans, opened, locking, verifies, wanted, step, reads_ahead) = Default::default();
-        Reader { scan, spans, opened, locking, verifies, wanted, step, reads_ahead }
+        Reader {
+            scan,
+            spans,
+            opened,
+            locking,
+            verifies,
+            wanted,
+            step,
+            reads_ahead,
+            spares_missing: false,
+        }
     }
 
     pub fn is_finished(&self) -> bool {
@@ -119,8 +131,11 @@ impl<'p> Reader<'p> {
     }
 
     async fn read_points(&mut self, transaction: &Transaction) -> Result<Option<Page>> {
-        let (index, keys) = self.take_points();
+        let (index, mut keys) = self.take_points();
         let values = match self.locking {
+            Some(locking) if self.spares_missing => {
+                Box::pin(locking.lock_existing(&mut keys, transaction)).await?
+            }
             Some(locking) => locking.lock_and_get(&keys, transaction).await?,
             None => transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?,
         };
