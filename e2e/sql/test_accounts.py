@@ -141,7 +141,6 @@ def test_definitions_that_would_stop_a_mysql_replica_are_refused(db):
     rows(db, "CREATE TABLE p (id INT PRIMARY KEY, b BINARY(8))")
     rows(db, "CREATE TABLE t (a INT, FOREIGN KEY (a) REFERENCES p (id) ON UPDATE CASCADE)")
     rows(db, "INSERT INTO t VALUES (NULL)")
-    rows(db, "SET auto_increment_increment = 5")
     for clauses, code in [
         ("CONVERT TO CHARSET latin1, CONVERT TO CHARSET utf8mb4", 1302),
         ("CHARSET latin1 CHARSET utf8mb4", 1302),
@@ -149,12 +148,7 @@ def test_definitions_that_would_stop_a_mysql_replica_are_refused(db):
         ("ADD CHECK (a > 0)", 3823),
         ("ADD g POINT NOT NULL DEFAULT (POINT(0, 0))", 1138),
         ("ADD e ENUM('a', 'b') DEFAULT 2", 1067),
-        ("ADD n INT AUTO_INCREMENT UNIQUE", 1235),
         ("ADD v INT AS (a + 1), ADD d INT DEFAULT (v)", 1235),
-        ("ADD u CHAR(36) NOT NULL DEFAULT (UUID()) UNIQUE", 1235),
-        ("ADD u CHAR(36) DEFAULT (UUID()) CHECK (u IS NOT NULL)", 1235),
-        ("ADD u CHAR(36) DEFAULT (UUID()), ADD w TEXT NOT NULL DEFAULT (u)", 1235),
-        ("ADD d DATETIME, ADD g DATETIME AS (CONVERT_TZ(d, 'SYSTEM', '+01:00'))", 1235),
     ]:
         assert error_of(rows, db, f"ALTER TABLE t {clauses}") == code, clauses
     rows(db, "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID()) UNIQUE")

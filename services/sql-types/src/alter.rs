@@ -30,15 +30,8 @@ pub fn alter(
         cx.warn(Error::new(1138, "Invalid use of NULL value"))?;
         return Ok(Value::Timestamp(DateTime::from_unix_micros(cx.now_micros).truncate(to.scale)));
     } else if value.is_null() || from.kind == to.kind {
-        // MySQL would keep such a value, unless it copies the table.
+        // MySQL keeps the further digits unless it copies the table, so they fail no statement.
         if to.scale < from.scale && decimal_places(&value, from) > usize::from(to.scale) {
-            if cx.strict {
-                return Err(Error::unsupported(format!(
-                    "keeping more digits in column '{column}' at row {row} than {} has; round the \
-                     values with UPDATE first",
-                    to.sql()
-                )));
-            }
             let message = format!("Data truncated for column '{column}' at row {row}");
             cx.record(Level::Warning, Error::new(1265, message));
         }

@@ -226,7 +226,10 @@ impl sql_query::Session for Session {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<()> {
-        before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
+        binlog::followers::protect(self, || {
+            let mut rows = before.into_iter().chain(after);
+            rows.try_for_each(|row| binlog::cascades::check(&self.catalog, table, row))
+        })?;
         binlog::virtual_dates::check_mariadb_row(self, table, before, after)?;
         binlog::for_changefeeds(self, transaction, table, (before, after))?;
         let Some(update) = before.zip(after) else { return Ok(()) };

@@ -304,7 +304,6 @@ fn deep_what_may_give_other_results_stops_an_import_and_a_switchover_until_it_is
         server.run("CALL d.cuts('2020-12-31 23:59:59.7')");
         assert_eq!(server.value("SELECT at FROM d.t"), "2020-12-31 23:59:59");
     }
-    assert_eq!(replica.error("ALTER TABLE d.t MODIFY s SET('', 'a', 'b')"), 1235);
 }
 
 /// The sorted names in the rows that have a word in some column.

@@ -400,7 +400,7 @@ impl Cascade<'_> {
                 Value::Enum(number @ 1.., _) if column.ty.labels.is_some() => Value::UInt(number),
                 value => value,
             };
-            let value = pad(value, child.padding[at], column, &values[own])?.ok_or_else(refusal)?;
+            let value = pad(value, child.padding[at], column).ok_or_else(refusal)?;
             let value = sql_types::store(value, &column.ty, &column.name, 1, &strict);
             values[own] = value
                 .ok()
@@ -413,26 +413,16 @@ impl Cascade<'_> {
 }
 
 /// InnoDB pads a CHAR with spaces to as many bytes as it has characters, and cascades it that way.
-/// A replica runs the cascade itself, so this does the same. Returns `None` if that does not fit.
-fn pad(value: Value, length: usize, to: &Column, old: &Value) -> Result<Option<Value>> {
+/// A replica runs the cascade itself, so this does the same, except where the spaces would count and
+/// so separate the child from its parent. Returns `None` if the value does not fit.
+fn pad(value: Value, length: usize, to: &Column) -> Option<Value> {
     let collation = to.ty.collation;
     let missing = |text: &[u8]| length.saturating_sub(collation.charset().encode(text).len());
-    let Some(text) = value.as_bytes().filter(|text| length > 0 && missing(text) > 0) else {
-        return Ok(Some(value));
-    };
-    if collation.pads() {
-        let padded = [&text[..], &b" ".repeat(missing(text))].concat();
-        let fits = String::from_utf8_lossy(&padded).chars().count() <= to.ty.length as usize;
-        return Ok(fits.then(|| Value::Text(padded.into())));
-    } else if old.as_bytes().is_some_and(|old| missing(old) > 0) {
-        // Where spaces count, MySQL cannot have this child at all.
-        return Ok(Some(value));
-    }
-    Err(Error::unsupported(format!(
-        "cascading a shorter CHAR value to the VARCHAR column '{}', where MySQL adds spaces that \
-         its collation counts; make both columns CHAR or both VARCHAR",
-        to.name
-    )))
+    let is_short = |text: &&Bytes| length > 0 && collation.pads() && missing(text) > 0;
+    let Some(text) = value.as_bytes().filter(is_short) else { return Some(value) };
+    let padded = [&text[..], &b" ".repeat(missing(text))].concat();
+    let fits = String::from_utf8_lossy(&padded).chars().count() <= to.ty.length as usize;
+    fits.then(|| Value::Text(padded.into()))
 }
 
 fn violation(code: u16, what: &str, child: &Table, key: &ForeignKey, run: &Run<'_>) -> Error {

@@ -4,6 +4,7 @@ pub mod assertion;
 pub mod cascades;
 pub mod comments;
 pub mod doubts;
+pub mod followers;
 pub mod generated;
 pub mod known;
 pub mod repeatable;
@@ -208,15 +209,19 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let nanos = variable("heartbeat_period").and_then(|it| it.to_u64(&Context::default()).ok());
     let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
     let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
-    // MariaDB names no program. It stops at any assertion, since it lacks the function. A cluster
-    // and some change-capture tools announce MariaDB's capability too, but they also send a UUID.
-    let has = |name: &str| session.user_variables.get(name).is_some();
-    let is_mariadb = has("mariadb_slave_capability") && !has("slave_uuid");
-    let runs_assertions = session.replication.feeds_mysql || is_mariadb;
+    // MariaDB stops at any assertion, since it lacks the function.
+    let runs_assertions = session.replication.feeds_mysql || is_mariadb(session);
     let settings = DumpSettings { heartbeat, checksum, runs_assertions };
     let identity = session.engine.identity().await?;
     session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await
+}
+
+/// MariaDB names no program. A cluster and some change-capture tools announce MariaDB's capability
+/// too, but they also send a UUID.
+fn is_mariadb(session: &Session) -> bool {
+    let has = |name: &str| session.user_variables.get(name).is_some();
+    has("mariadb_slave_capability") && !has("slave_uuid")
 }
 
 #[cfg(test)]

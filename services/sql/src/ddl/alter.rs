@@ -17,7 +17,7 @@ use super::{
     build, changefeeds, conversion, copy, create, dates, defaults, field, instants, numbering,
     operation, partitions, portable, rebuild, references,
 };
-use crate::binlog::generated;
+use crate::binlog::{followers, generated};
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
 use crate::schema::draft::check_name;
@@ -212,12 +212,15 @@ async fn define(
         (op.cx.zone, has_instants) = (TimeZone::default(), false);
     }
     if switch::may_repeat(op, table) {
-        if breaks_cascades(&op.session.catalog, &old.table, table, changes) {
-            return Err(Error::unsupported(
+        followers::protect(op.session, || {
+            if !breaks_cascades(&op.session.catalog, &old.table, table, changes) {
+                return Ok(());
+            }
+            Err(Error::unsupported(
                 "renaming and copying the parent of a cascading foreign key at once, after which a \
                  MySQL replica would run no cascades; use RENAME TABLE for the new name",
-            ));
-        }
+            ))
+        })?;
         let is_retyped = |it: &Column| conversion::retyped_input(&old.table, table, it).is_some();
         let may_lose_dates = dates::needs_own_mode(table)
             && !dates::at_risk(op.cx.mode, &old.table, table).is_empty();

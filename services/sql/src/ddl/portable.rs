@@ -1,13 +1,13 @@
 //! Refuses the definitions that a MySQL replica would refuse or read otherwise.
 //!
 //! Most checks hold only for a client's statement that is logged. An import, a replica and a restore
-//! must be able to make every table that exists elsewhere.
+//! must be able to make every table that exists elsewhere. What MySQL itself runs is refused only
+//! while a MySQL server [follows](followers).
 
 use super::alter::{copies, has_rows};
 use super::operation::Operation;
 use super::{conversion, defaults, numbering, switch};
-use crate::binlog::doubts;
-use crate::binlog::known;
+use crate::binlog::{doubts, followers, known};
 use crate::restore::STAGED;
 use crate::schema::expression;
 use crate::session::replication::Zones;
@@ -26,7 +26,12 @@ pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Re
     check_charsets(changes)?;
     changes.iter().try_for_each(|it| check_default(op, new, it))?;
     check_parents(op, old, changes)?;
-    check_empty_members(old, new)?;
+    followers::protect(op.session, || {
+        check_empty_members(old, new)?;
+        check_labels(old, new, changes, false)
+    })?;
+    // Another cluster that follows this one garbles these as MySQL does.
+    check_labels(old, new, changes, true)?;
     if !new.name.name.starts_with(STAGED)
         && default_of_generated(old).is_none()
         && let Some(name) = default_of_generated(new)
@@ -45,8 +50,9 @@ pub fn check(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Re
     };
     let mut keys = new.foreign_keys.iter().filter(|key| !was_wrong(key));
     keys.find_map(|key| key_conflict(new, key)).map_or(Ok(()), Err)?;
-    check_zones(old, new)?;
-    check_casts(op, old, new)
+    followers::protect(op.session, || {
+        check_zones(old, new).and_then(|()| check_casts(op, old, new))
+    })
 }
 
 /// Checks what an ALTER TABLE does to existing rows.
@@ -55,10 +61,11 @@ pub async fn check_rows(op: &Operation<'_>, old: &Table, new: &Table) -> Result<
         && is_logged(op, new)
         && has_rows(op, old).await?
     {
-        return Err(Error::unsupported(format!(
+        let refusal = Error::unsupported(format!(
             "a key, a check or an expression on '{name}' in the statement that fills it with \
              varying values, at which a MySQL replica would stop; use two statements"
-        )));
+        ));
+        followers::protect(op.session, || Err(refusal))?;
     }
     let fills_geometry = new.columns.iter().any(|it| {
         is_added(old, it) && it.ty.is_spatial() && !it.ty.nullable && it.generated.is_none()
@@ -73,15 +80,15 @@ pub async fn check_rows(op: &Operation<'_>, old: &Table, new: &Table) -> Result<
     if !(fills_geometry || loses_rows) || !is_logged(op, new) || !has_rows(op, old).await? {
         return Ok(());
     }
-    Err(match fills_geometry {
-        true => Error::new(
-            1138,
-            "Invalid use of NULL value; add the spatial column as NULL, and then make it NOT NULL",
-        ),
-        false => Error::unsupported(
+    if fills_geometry {
+        let advice = "add the spatial column as NULL, and then make it NOT NULL";
+        return Err(Error::new(1138, format!("Invalid use of NULL value; {advice}")));
+    }
+    followers::protect(op.session, || {
+        Err(Error::unsupported(
             "numbering rows that have no other primary key with gaps, after which a MySQL replica \
              would stop; set auto_increment_increment and auto_increment_offset to 1",
-        ),
+        ))
     })
 }
 
@@ -201,24 +208,40 @@ fn check_empty_members(old: &Table, new: &Table) -> Result<()> {
     Ok(())
 }
 
-/// MySQL refuses two character sets. With a COLLATE after CONVERT TO, it converts the columns to one
-/// collation and gives the table the other.
+/// CONVERT TO keeps the bytes of a label in MySQL, which then stand for other characters. This checks
+/// the conversions to UTF-8, or else those `to_recoded` character sets.
+fn check_labels(old: &Table, new: &Table, changes: &[Change], to_recoded: bool) -> Result<()> {
+    let encoding = |it: &Column| Some(it.ty.collation.charset()).filter(|it| it.is_recoded());
+    let is_garbled = |from: &&Column| {
+        let is_recoded = |to: &Column| {
+            to.id == from.id
+                && to.ty.labels() == from.ty.labels()
+                && encoding(to) != encoding(from)
+                && encoding(to).is_some() == to_recoded
+        };
+        !from.ty.labels().concat().is_ascii()
+            && new.columns.iter().any(is_recoded)
+            && !changes.iter().any(|it| it.discards(&from.name))
+    };
+    old.columns.iter().find(is_garbled).map_or(Ok(()), |column| {
+        Err(Error::unsupported(format!(
+            "CONVERT TO CHARACTER SET with labels that are not ASCII, which MySQL garbles; first \
+             change the column '{}' with MODIFY",
+            column.name
+        )))
+    })
+}
+
+/// MySQL refuses two character sets.
 fn check_charsets(changes: &[Change]) -> Result<()> {
-    let (mut first, mut converted) = (None, None);
+    let mut first = None;
     for change in changes {
         let (Change::Collation(text) | Change::Convert(text)) = change else { continue };
-        let Some(collation) = text.resolve()? else { continue };
-        let (charset, converts) = (collation.charset(), matches!(change, Change::Convert(_)));
+        let Some(charset) = text.resolve()?.map(|it| it.charset()) else { continue };
         let earlier = *first.get_or_insert(charset);
         if earlier != charset {
             return Err(conflicting_charsets(earlier.name(), charset.name()));
-        } else if (converts || text.collation.is_some())
-            && converted.is_some_and(|it| it != collation)
-        {
-            let what = "CONVERT TO together with another collation; use two statements";
-            return Err(Error::unsupported(what));
         }
-        converted = converted.or(converts.then_some(collation));
     }
     Ok(())
 }
@@ -240,10 +263,11 @@ fn check_default(op: &Operation, table: &Table, change: &Change) -> Result<()> {
             .is_some_and(|ty| ty.kind == Kind::Enum && !ty.labels().contains(&value.to_sql(op.cx)));
     if is_lost {
         let charset = charset.name();
-        return Err(Error::unsupported(format!(
+        let refusal = Error::unsupported(format!(
             "a default for '{name}' that the connection's character set {charset} cannot hold; \
              run SET NAMES utf8mb4"
-        )));
+        ));
+        return followers::protect(op.session, || Err(refusal));
     } else if is_no_label && is_logged(op, table) {
         return Err(Error::new(1067, format!("Invalid default value for '{name}'")));
     }

@@ -134,6 +134,7 @@ impl replica::Session for Applier {
             }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
             session.replication.applies_mariadb = changes.is_mariadb;
+            session.replication.applies_cluster = changes.is_from_cluster;
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
                 cascades::check_parent(&session.catalog, &changes.table)?;

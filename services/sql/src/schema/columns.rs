@@ -39,20 +39,25 @@ pub fn is_hidden(column: &Column) -> bool {
 
 /// Drops, changes and adds columns.
 pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
+    let mut converted = None;
     for change in changes {
         match change {
             Change::DropColumn(name) => drop_column(draft, name)?,
             Change::GarbleLabels(name) => garble_labels(draft, name)?,
-            Change::Convert(_) => convert(draft, changes)?,
+            Change::Convert(text) => {
+                // A later COLLATE option is only the table's default.
+                let collation = text.resolve()?.unwrap_or_default();
+                converted = Some(collation);
+                convert(draft, collation, changes)?;
+            }
             _ => {}
         }
     }
-    let converts = changes.iter().any(|change| matches!(change, Change::Convert(_)));
     let mut defined = Vec::new();
     for change in changes {
         match change {
             Change::AddColumn(spec, place) => {
-                let column = define(draft, spec, None, converts)?;
+                let column = define(draft, spec, None, converted)?;
                 defined.push((column.id, spec));
                 let end = draft.table.columns.len();
                 insert(draft, column, place.as_ref(), end)?;
@@ -62,7 +67,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
                 let old = draft.table.columns.remove(position);
                 defined.push((old.id, spec));
                 check_storage(&old, spec)?;
-                let column = define(draft, spec, Some(old), converts)?;
+                let column = define(draft, spec, Some(old), converted)?;
                 insert(draft, column, place.as_ref(), position)?;
             }
             Change::RenameColumn(old, new) => {
@@ -136,23 +141,25 @@ fn holding(old: &Type, collation: Collation) -> Kind {
     SHORTER_TEXTS.into_iter().find(holds).unwrap_or(Kind::LongText)
 }
 
-/// With `converts`, the statement has CONVERT TO, which overrides the character set of a text. As in
+/// `converted` is the collation of a CONVERT TO in the statement, which overrides that of a text. As in
 /// MySQL, a modified TEXT or BLOB below the LONG size and without a length then takes its size from the
 /// old column.
 fn define(
     draft: &mut Draft,
     spec: &ColumnSpec,
     old: Option<Column>,
-    converts: bool,
+    converted: Option<Collation>,
 ) -> Result<Column> {
     let name = &spec.name;
     check_name(name, 1166, "column")?;
-    let mut declaration = spec.ty.declaration(draft.collation()?)?;
-    if converts && spec.ty.text.resolve()?.is_some_and(|it| it != Collation::Binary) {
-        declaration.collation = draft.collation()?;
+    let mut declaration = spec.ty.declaration(converted.unwrap_or(draft.collation()?))?;
+    if let Some(collation) = converted
+        && spec.ty.text.resolve()?.is_some_and(|it| it != Collation::Binary)
+    {
+        declaration.collation = collation;
     }
     let is_sized = SHORTER_TEXTS.contains(&declaration.kind) && declaration.length.is_none();
-    if let Some(old) = old.as_ref().filter(|_| converts && is_sized) {
+    if let Some(old) = old.as_ref().filter(|_| converted.is_some() && is_sized) {
         declaration.kind = holding(&old.ty, declaration.collation);
     }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());
@@ -286,8 +293,7 @@ fn drop_column(draft: &mut Draft, name: &str) -> Result<()> {
 }
 
 /// CONVERT TO CHARACTER SET. A TEXT grows so that it holds as many characters as before.
-fn convert(draft: &mut Draft, changes: &[Change]) -> Result<()> {
-    let collation = draft.collation()?;
+fn convert(draft: &mut Draft, collation: Collation, changes: &[Change]) -> Result<()> {
     draft.explicit_collations.clear();
     for column in draft.table.columns.iter_mut().filter(|column| column.ty.is_text()) {
         let old = &column.ty;
@@ -302,17 +308,8 @@ fn convert(draft: &mut Draft, changes: &[Change]) -> Result<()> {
             kind => kind,
         };
         let length = matches!(kind, Kind::Char | Kind::VarChar).then_some(old.length.into());
-        // MySQL keeps the bytes of such a label, which then stand for other characters.
-        let encoding = |it: Collation| Some(it.charset()).filter(|it| it.is_recoded());
-        if encoding(old.collation) != encoding(collation) && !old.labels().concat().is_ascii() {
-            return Err(Error::unsupported(format!(
-                "CONVERT TO CHARACTER SET from or to latin1, gbk or gb18030 with labels that are not \
-                 ASCII; first change the column '{}' with MODIFY",
-                column.name
-            )));
-        }
         let labels = storable(old.labels(), collation.charset());
-        // MySQL keeps the bytes of these too, although they are invalid in the new character set.
+        // MySQL keeps the bytes of such labels, although they are invalid in the new character set.
         if labels.as_slice() != old.labels() {
             return Err(Error::unsupported(format!(
                 "CONVERT TO CHARACTER SET with labels that the new character set lacks; first \

@@ -46,6 +46,10 @@ pub struct ReplicationState {
     pub cascaded: BTreeMap<(TableId, usize), Arc<Table>>,
     /// Whether the client is a MySQL replica, or `mysqlbinlog`.
     pub feeds_mysql: bool,
+    /// Whether the client is a MySQL server.
+    pub is_mysql_server: bool,
+    /// Whether the applier's last rows came from a cluster.
+    pub applies_cluster: bool,
 }
 
 impl ReplicationState {

@@ -8,6 +8,7 @@ use super::parameters::Parameters;
 use super::reply::{self, Status};
 use super::rows::{self, Encoding, RowWriter};
 use crate::access::REPLICATE;
+use crate::binlog::followers::Follower;
 use crate::commands::Counted;
 use crate::execution;
 use crate::execution::{Request, Response};
@@ -232,7 +233,11 @@ impl Connection {
     async fn dump(&mut self, command: u8, payload: Bytes) -> Result<()> {
         let mut dump = crate::binlog::dump(&mut self.session, command, payload).await?;
         let process = Arc::clone(&self.session.process);
+        let mut follower = Follower::of(&self.session);
         loop {
+            if let Some(follower) = &mut follower {
+                follower.note(&mut self.session).await;
+            }
             let events = tokio::select! {
                 events = process.interruptible(dump.next()) => Some(events??),
                 () = self.packets.input.closed() => None,

@@ -68,9 +68,10 @@ pub async fn open_session(
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
     session.replication.feeds_mysql = matches!(&login.program[..], b"mysqld" | b"mysqlbinlog");
-    let (collation, is_stand_in) = client_collation(login.collation_id)?;
-    session.variables.set_names(collation);
-    session.variables.lacks_collation = is_stand_in;
+    session.replication.is_mysql_server = login.program == "mysqld";
+    let collation = client_collation(login.collation_id)?;
+    let is_storable = engine.context.cluster_version() >= ClusterVersion::V0_3;
+    session.variables.set_names(if is_storable { collation } else { known_to_0_2(collation) });
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;
     }
