@@ -1,7 +1,9 @@
 //! What evaluation needs to know of the session, and where its warnings go.
 
 use crate::work::{self, LARGE_BYTES};
-use crate::{Collation, DateTime, Error, Json, Level, Result, SqlMode, TimeZone, Value, Warning};
+use crate::{
+    BlockMode, Collation, DateTime, Error, Json, Level, Result, SqlMode, TimeZone, Value, Warning,
+};
 use base::random::Random;
 use resources::memory::{self, Charge};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -36,6 +38,8 @@ pub struct Context {
     pub group_concat_max_len: usize,
     /// How many digits a division adds to the scale.
     pub div_precision_increment: u8,
+    /// `block_encryption_mode`. A function keeps the one under which it was resolved.
+    pub block_mode: BlockMode,
     state: Mutex<State>,
 }
 
@@ -74,6 +78,7 @@ impl Context {
             max_allowed_packet: 64 << 20,
             group_concat_max_len: 1024,
             div_precision_increment: 4,
+            block_mode: BlockMode::default(),
             state: Mutex::new(State {
                 warnings: Vec::new(),
                 warning_count: 0,
@@ -201,6 +206,7 @@ impl Serialize for Context {
             max_allowed_packet,
             group_concat_max_len,
             div_precision_increment,
+            block_mode: _,
             state: _,
         } = self;
         let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);

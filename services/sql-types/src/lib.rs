@@ -54,7 +54,7 @@ pub use context::{Context, Server};
 pub use convert::convert;
 pub use decimal::Decimal;
 pub use error::{Error, Level, Result, Signaled, Warning};
-pub use functions::{Argument, Cast, Function};
+pub use functions::{Argument, BlockMode, Cast, Function};
 pub use geometry::{Geometry, Spatial};
 pub use json::{Json, JsonPath};
 pub use mode::SqlMode;

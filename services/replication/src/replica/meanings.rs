@@ -25,7 +25,7 @@ const VARIABLES: [(&str, &[Use], Here); 36] = [
     ("auto_increment_increment", RUNNING, Here::Settable),
     ("auto_increment_offset", RUNNING, Here::Settable),
     ("autocommit", RUNNING, Here::Settable),
-    ("block_encryption_mode", COMPUTING, Here::Fixed("aes-128-ecb")),
+    ("block_encryption_mode", COMPUTING, Here::Settable),
     ("collation_server", &[Use::Client], Here::Settable),
     ("completion_type", RUNNING, Here::Fixed("NO_CHAIN")),
     ("cte_max_recursion_depth", &[Use::View, Use::Program, Use::Client], Here::Settable),

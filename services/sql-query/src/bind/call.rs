@@ -105,6 +105,10 @@ impl<'a> Binder<'a> {
     /// Binds a call of a function or operator of `sql_types`.
     pub(super) fn function(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         sql_types::work::spend(100 * args.len())?;
+        if self.session.is_none() && matches!(name, "aes_encrypt" | "aes_decrypt") {
+            // The stored values would depend on each writer's `block_encryption_mode`.
+            return Err(Error::unsupported(format!("{name} in a table's definition")));
+        }
         self.infer_unset_arguments(name, &mut args);
         self.record(name, &args);
         // The expressions of a table keep the rule by which their stored values were computed.

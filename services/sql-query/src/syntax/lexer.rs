@@ -2,7 +2,7 @@
 
 use resources::memory::Charge;
 use sql_types::work::{report, spend};
-use sql_types::{Error, Result, SqlMode};
+use sql_types::{Result, SqlMode};
 
 use super::syntax_error;
 use super::token::{SYSTEM_VARIABLE, Span, Token, TokenWithSpan, USER_VARIABLE, Word};
@@ -206,10 +206,8 @@ impl<'a> Lexer<'a> {
         }
         let end = body.windows(2).position(|pair| pair == b"*/");
         let end = end.ok_or_else(|| syntax_error(self.sql, self.at))?;
-        // Other optimizer hints cannot change a result.
-        let sets_variable = |word: &[u8]| word.eq_ignore_ascii_case(b"SET_VAR");
-        if body.starts_with(b"+") && body[..end].windows(7).any(sets_variable) {
-            return Err(Error::unsupported("the optimizer hint SET_VAR"));
+        if let [b'+', hints @ ..] = &body[..end] {
+            super::hints::check(hints)?;
         }
         self.at += 4 + end;
         Ok(())

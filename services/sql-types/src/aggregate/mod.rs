@@ -106,6 +106,10 @@ impl Aggregate {
                 let wanted = if name == "min" { Ordering::Less } else { Ordering::Greater };
                 let mut ty = argument.clone().with_nullable(true);
                 (ty.boolean, ty.zerofill) = (false, false);
+                if (ty.kind, ty.length) == (Kind::TinyInt, 1) {
+                    // Drivers take a TINYINT of this length for a boolean.
+                    ty.length = 4 - u32::from(ty.unsigned);
+                }
                 if ty.labels.take().is_some() {
                     ty.kind = Kind::Char;
                 }

@@ -12,6 +12,7 @@ mod cost_tests;
 mod date_arithmetic;
 mod dates;
 mod encoding;
+mod encryption;
 mod json;
 mod json_edit;
 mod math;
@@ -27,6 +28,7 @@ mod regexp_stepwise;
 mod regexp_syntax;
 mod shortcut;
 mod spatial;
+mod spatial_relations;
 mod strings;
 #[cfg(test)]
 mod tests;
@@ -34,6 +36,7 @@ mod tests;
 pub(crate) use arithmetic::{bit_pattern, combine_bytes};
 pub(crate) use call::{json_name, json_value};
 pub use cast::Cast;
+pub use encryption::BlockMode;
 
 use crate::work::{LARGE_BYTES, Meter, report, spend};
 use crate::{Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
@@ -200,6 +203,7 @@ impl Function {
             types: arguments.iter().map(|argument| argument.ty.clone()).collect(),
             collation: cx.collation,
             div_precision_increment: cx.div_precision_increment,
+            block_mode: cx.block_mode,
             comparators: Vec::new(),
             memory: Mutex::default(),
         };
@@ -228,6 +232,7 @@ struct Site {
     collation: Collation,
     /// The setting for which the type of a quotient was computed.
     div_precision_increment: u8,
+    block_mode: BlockMode,
     /// For comparing the first argument with each of the others.
     comparators: Vec<Comparator>,
     memory: Mutex<Memory>,
@@ -304,6 +309,7 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
         date_arithmetic::FUNCTIONS,
         dates::FUNCTIONS,
         encoding::FUNCTIONS,
+        encryption::FUNCTIONS,
         json::FUNCTIONS,
         json_edit::FUNCTIONS,
         math::FUNCTIONS,
@@ -311,6 +317,7 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
         operand::FUNCTIONS,
         regexp::FUNCTIONS,
         spatial::FUNCTIONS,
+        spatial_relations::FUNCTIONS,
         strings::FUNCTIONS,
     ];
     let all = tables.into_iter().flatten();
@@ -318,7 +325,7 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
 });
 
 /// MySQL's functions that are missing here, besides most spatial ones.
-const MISSING: &str = "aes_decrypt aes_encrypt benchmark compress extractvalue format_bytes \
+const MISSING: &str = "benchmark compress extractvalue format_bytes \
     format_pico_time json_schema_valid json_schema_validation_report json_storage_free \
     json_storage_size load_file name_const icu_version \
     statement_digest statement_digest_text uncompress uncompressed_length updatexml \

@@ -3,7 +3,7 @@
 //! It has all that resolving has decided, so the other node decides nothing again.
 
 use super::shortcut::Shortcut;
-use super::{Cast, DEFINITIONS, Function, Site};
+use super::{BlockMode, Cast, DEFINITIONS, Function, Site};
 use crate::{Collation, Comparator, Context, Type};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -27,6 +27,7 @@ struct Portable {
     types: Vec<Type>,
     collation: Collation,
     div_precision_increment: u8,
+    block_mode: BlockMode,
     comparators: Vec<Comparator>,
 }
 
@@ -42,6 +43,7 @@ impl Serialize for Function {
             types: site.types.clone(),
             collation: site.collation,
             div_precision_increment: site.div_precision_increment,
+            block_mode: site.block_mode,
             comparators: site.comparators.clone(),
         };
         portable.serialize(serializer)
@@ -68,7 +70,7 @@ impl Portable {
             }
         };
         let Portable { origin, ty, deterministic, null_on_error, types, .. } = self;
-        let Portable { collation, div_precision_increment, comparators, .. } = self;
+        let Portable { collation, div_precision_increment, block_mode, comparators, .. } = self;
         let site = Arc::new(Site {
             name,
             origin,
@@ -79,6 +81,7 @@ impl Portable {
             types,
             collation,
             div_precision_increment,
+            block_mode,
             comparators,
             memory: Mutex::default(),
         });

@@ -90,7 +90,7 @@ pub(super) fn check_arguments(name: &str, arguments: &[Argument]) -> Result<()> 
     Ok(())
 }
 
-fn run(c: &Call, body: fn(&Call) -> Read<Value>) -> Result<Value> {
+pub(super) fn run(c: &Call, body: fn(&Call) -> Read<Value>) -> Result<Value> {
     let name = c.site.name;
     let invalid = || Error::new(3037, format!("Invalid GIS data provided to function {name}."));
     body(c).map_err(|fault| fault.or(invalid))

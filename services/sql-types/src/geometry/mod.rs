@@ -4,6 +4,7 @@
 //! well-known binary (WKB) in little-endian order. On a globe, the longitude is stored first. A
 //! spatial [`Type`] is a LONGBLOB that has a [`Spatial`], so it is stored and compared like one.
 
+pub(crate) mod shape;
 pub(crate) mod wkb;
 pub(crate) mod wkt;
 

@@ -59,6 +59,10 @@ pub fn prelude(session: &Session, isolation: Isolation, knows_default: bool) -> 
     for name in NUMBERS {
         set += &format!(", {name} = {}", variables.value(name).to_sql(&cx));
     }
+    // Not every source has this variable.
+    if let Some(mode) = variables.assigned("block_encryption_mode") {
+        set += &format!(", block_encryption_mode = {}", mode.to_sql(&cx));
+    }
     // A source may have a step of its own, to keep its ids apart from another server's.
     for name in ["auto_increment_increment", "auto_increment_offset"] {
         let value = Some(variables.value(name).to_sql(&cx)).filter(|value| value != "1");

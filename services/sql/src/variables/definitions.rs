@@ -5,7 +5,9 @@
 
 use crate::settings::VERSION;
 use sql_query::Switches;
-use sql_types::{Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value};
+use sql_types::{
+    BlockMode, Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value,
+};
 
 pub struct Definition {
     pub name: &'static str,
@@ -81,6 +83,7 @@ pub const ALL: &[Definition] = &[
     both("binlog_row_image", Kind::Choice(&["FULL"]), "FULL"),
     constant("binlog_row_metadata", Kind::Text, "FULL"),
     constant("binlog_row_value_options", Kind::Text, ""),
+    both("block_encryption_mode", Kind::Choice(BlockMode::NAMES), "aes-128-ecb"),
     both("bulk_insert_buffer_size", ANY, "8388608"),
     both("character_set_client", Kind::Charset, "utf8mb4"),
     both("character_set_connection", Kind::Charset, "utf8mb4"),

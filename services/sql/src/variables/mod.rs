@@ -11,7 +11,7 @@ use crate::util::now_micros;
 use definitions::{Definition, VarScope};
 use sql_query::{Settings, Switches};
 use sql_store::Isolation;
-use sql_types::{Charset, Collation, Context, Result, SqlMode, TimeZone, Value};
+use sql_types::{BlockMode, Charset, Collation, Context, Result, SqlMode, TimeZone, Value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -51,6 +51,7 @@ pub struct Variables {
     packet_max: usize,
     group_concat_max: usize,
     division_digits: u8,
+    block_mode: BlockMode,
     idle_timeout: Duration,
     write_timeout: Duration,
     /// The time that SET TIMESTAMP has fixed.
@@ -97,8 +98,7 @@ impl Variables {
         let mut cx = Context::new(self.fixed_micros.unwrap_or_else(now_micros), seed);
         (cx.mode, cx.zone, cx.collation) = (self.mode, self.zone.clone(), self.collation);
         (cx.max_allowed_packet, cx.group_concat_max_len) = (self.packet_max, self.group_concat_max);
-        cx.div_precision_increment = self.division_digits;
-        cx.lacks_collation = self.lacks_collation;
+        (cx.div_precision_increment, cx.block_mode) = (self.division_digits, self.block_mode);
         cx.clock = Some(now_micros);
         cx
     }
@@ -201,9 +201,13 @@ impl Variables {
         self.values.get(name).cloned().unwrap_or_else(default)
     }
 
+    /// The value, if SET has given it one.
+    pub fn assigned(&self, name: &str) -> Option<&Value> {
+        self.values.get(name)
+    }
+
     /// Stores a value that has been checked. Call [`parse`](Self::parse) after the last one.
     pub fn set(&mut self, name: &'static str, value: Value) {
-        self.lacks_collation &= name != "collation_connection";
         self.values.insert(name, value);
     }
 
@@ -254,6 +258,7 @@ impl Variables {
         self.packet_max = self.number("max_allowed_packet") as usize;
         self.group_concat_max = self.number("group_concat_max_len") as usize;
         self.division_digits = self.number("div_precision_increment") as u8;
+        self.block_mode = BlockMode::named(&self.text("block_encryption_mode"));
         self.idle_timeout = Duration::from_secs(self.number("wait_timeout"));
         self.write_timeout = Duration::from_secs(self.number("net_write_timeout"));
         let optimizer = self.values.get("optimizer_switch").and_then(Value::as_str);
