@@ -349,19 +349,6 @@ def test_a_cascade_does_not_show_the_duplicate_in_a_hidden_table(db, database):
     assert rows(db, "SELECT g FROM top ORDER BY id") == [(1,), (2,)]
 
 
-def test_a_new_scale_of_a_float_rounds_no_value_in_silence(db):
-    rows(db, "CREATE TABLE t (f DOUBLE(10, 6))")
-    rows(db, "INSERT INTO t VALUES (52.520008), (1.5)")
-    assert error_of(rows, db, "ALTER TABLE t MODIFY f DOUBLE(8, 2)") == 1235
-    assert rows(db, "SELECT MAX(f) FROM t") == [(52.520008,)]
-    rows(db, "CREATE TABLE prices (f DOUBLE, g FLOAT)")
-    rows(db, "INSERT INTO prices VALUES (1.36, 1.36), (1.14, 1.14)")
-    rows(db, "ALTER TABLE prices MODIFY f DOUBLE(8, 2), MODIFY g FLOAT(8, 2)")
-    rows(db, "SET sql_mode = ''")
-    rows(db, "ALTER TABLE t MODIFY f DOUBLE(8, 2)")
-    assert [code for _, code, _ in rows(db, "SHOW WARNINGS")] == [1265]
-
-
 def test_an_enum_from_a_subquery_is_its_label(db):
     """The answers are those of MySQL 8.4."""
     rows(db, "CREATE TABLE e (id INT PRIMARY KEY, st ENUM('10', '20', '5'), s SET('7', '3'))")
@@ -411,43 +398,48 @@ def test_a_view_uses_its_tables_with_the_privileges_of_its_definer(db, database)
     assert error_of(rows, guest, "EXECUTE kept") in (1142, 1356)
 
 
-def test_a_missing_collation_of_the_handshake_decides_no_result():
-    class Turkish(pymysql.Connection):
-        """Names its collation only in the handshake, as the drivers for Go and Node.js do."""
+@pytest.mark.parametrize(
+    ("number", "name", "query", "expected"),
+    [
+        (233, "utf8mb4", "SELECT 'i' = 'I', UPPER('i')", (0, "İ")),
+        (4, "cp850", "SELECT HEX(CONVERT('é' USING utf8mb4)), UPPER('é')", ("C3A9", "É")),
+        (51, "cp1251", "SELECT HEX(CONVERT('я' USING utf8mb4)), UPPER('я')", ("D18F", "Я")),
+        (95, "cp932", "SELECT HEX(CONVERT('表' USING utf8mb4)), REVERSE('表a')", ("E8A1A8", "a表")),
+    ],
+)
+def test_the_handshake_chooses_the_collation(number, name, query, expected):
+    class Silent(pymysql.Connection):
+        """Names its collation only in the handshake, as mysql and the driver for Go do."""
 
         def set_character_set(self, charset, collation=None):
             pass
 
-    turkish = pymysql.charset.Charset(233, "utf8mb4", "utf8mb4_turkish_ci")
-    with mock.patch("pymysql.connections.charset_by_name", return_value=turkish):
-        client = Turkish(host="127.0.0.1", port=PORTS[0], user="root", autocommit=True)
-    rows(client, "CREATE DATABASE turkish")
-    rows(client, "CREATE TABLE turkish.t (id INT PRIMARY KEY, name VARCHAR(9), d DATE)")
-    rows(client, "INSERT INTO turkish.t VALUES (1, 'I', '2020-01-01')")
-    harmless = "name = 'i' AND 'a' = 'a' AND id = '1' AND d > '2019-1-1'"
-    assert rows(client, f"SELECT id FROM turkish.t WHERE {harmless} ORDER BY name") == [(1,)]
-    harmless = "('a' = '' OR name = LOWER('A') OR DATE_FORMAT(d, '%Y') = '2020') AND id IN ('1', 2)"
-    assert rows(client, f"SELECT DISTINCT 'x', id FROM turkish.t WHERE {harmless}") == [("x", 1)]
-    rows(client, "SET @i = 'i'")
-    for dependent in [
-        "SELECT 'i' = 'I'",
-        "SELECT @i = 'I'",
-        "SELECT CAST('i' AS CHAR) = 'I'",
-        "SELECT 'i' IN ('I', 5)",
-        "SET @a = UPPER('i')",
-        "SELECT 'i' UNION SELECT 'I'",
-        "SELECT COUNT(DISTINCT IF(id = 1, 'i', 'I')) FROM turkish.t",
-    ]:
-        assert error_of(rows, client, dependent) == 1235
-    rows(client, "SET @saved = @@collation_connection")
-    rows(client, "SET NAMES utf8mb4")
-    assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
-    rows(client, "SET collation_connection = @saved")
-    assert error_of(rows, client, "SELECT 'i' = 'I'") == 1235
-    rows(client, "SET NAMES utf8mb4 COLLATE utf8mb4_unicode_ci")
-    rows(client, "SET @saved = @@collation_connection")
-    rows(client, "SET collation_connection = @saved")
-    assert rows(client, "SELECT 'i' = 'I'") == [(1,)]
+    charset = pymysql.charset.Charset(number, name, "")
+    with mock.patch("pymysql.connections.charset_by_name", return_value=charset):
+        client = Silent(host="127.0.0.1", port=PORTS[0], user="root")
+    assert rows(client, query) == [expected]
+
+
+def test_a_prefix_finds_the_letters_of_several_characters_in_an_index(db):
+    """MySQL's full-text search misses Michal, in which `ch` is one letter."""
+    rows(db, "CREATE TABLE t (s VARCHAR(9) COLLATE utf8mb4_cs_0900_ai_ci, KEY (s), FULLTEXT (s))")
+    rows(db, "INSERT INTO t VALUES ('Michal'), ('Mick'), ('Mićh'), ('Mihal')")
+    for condition in ["s LIKE 'Mic%'", "MATCH (s) AGAINST ('Mic*' IN BOOLEAN MODE)"]:
+        assert rows(db, f"SELECT COUNT(*) FROM t WHERE {condition}") == [(3,)], condition
+    assert rows(db, "SELECT COUNT(*) FROM t FORCE INDEX (s) WHERE s LIKE 'Mich%'") == [(2,)]
+
+
+def test_the_extremes_of_a_boolean_column_are_numbers(db):
+    rows(db, "CREATE TABLE t (b TINYINT(1))")
+    with db.cursor() as cursor:
+        cursor.execute("SELECT MAX(b), MIN(b) FROM t")
+        assert [column[3] for column in cursor.description] == [4, 4]
+
+
+def test_a_hint_that_would_change_a_result_is_not_ignored(db):
+    assert error_of(rows, db, "SELECT /*+ SET_VAR(time_zone = '+01:00') */ NOW()") == 1235
+    slow = "SELECT /*+ SET_VAR(max_execution_time = 10) */ 1 FROM (SELECT SLEEP(100) s) t WHERE s"
+    assert error_of(rows, db, slow) == 3024
 
 
 def test_conversions_that_depend_on_mysqls_plan_are_refused():
@@ -459,12 +451,12 @@ def test_conversions_that_depend_on_mysqls_plan_are_refused():
     rows(client, "ALTER TABLE dubious.t ADD n BIGINT AS (d + 0)")
 
 
-def test_a_new_scale_is_refused_exactly_if_it_would_round():
+def test_a_new_scale_warns_exactly_if_it_rounds():
     client = connect()
     rows(client, "CREATE DATABASE scales")
     rows(client, "CREATE TABLE scales.t (d DOUBLE, f FLOAT)")
     rows(client, "INSERT INTO scales.t VALUES (-0.07, 8388607.5), (1.36, 1)")
-    rows(client, "ALTER TABLE scales.t MODIFY d DOUBLE(8, 2)")
-    rows(client, "ALTER TABLE scales.t MODIFY d DOUBLE(9, 4)")
-    rows(client, "ALTER TABLE scales.t MODIFY d DOUBLE(9, 2)")
-    assert error_of(rows, client, "ALTER TABLE scales.t MODIFY f FLOAT(12, 0)") == 1235
+    for change in ["d DOUBLE(8, 2)", "d DOUBLE(9, 4)", "d DOUBLE(9, 2)", "f FLOAT(12, 0)"]:
+        rows(client, f"ALTER TABLE scales.t MODIFY {change}")
+        codes = [warning[1] for warning in rows(client, "SHOW WARNINGS")]
+        assert (1265 in codes) == change.startswith("f"), change

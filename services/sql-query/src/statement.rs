@@ -46,9 +46,8 @@ pub fn evaluate<'a>(
         let cx = &*environment.context;
         let syntax = parse_expression(sql, cx.mode)?;
         let mut bindings = Bindings::new(parameter_types(parameters, cx), false);
-        let expr = bindings.checking_collation(cx, |bindings| {
-            Binder::new(Some(&mut *environment.session), cx, bindings).lone_expression(&syntax)
-        })?;
+        let expr = Binder::new(Some(&mut *environment.session), cx, &mut bindings)
+            .lone_expression(&syntax)?;
         let mut run = Run::new(environment, parameters, bindings.slots.count());
         Ok((run.evaluate(&expr).await?, expr.ty.clone()))
     })
@@ -205,8 +204,7 @@ impl Statement {
     ) -> Result<Plan> {
         let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.assigns);
         bindings.slots.known = crate::plan::selectivity::Known::new(parameters, cx);
-        let action =
-            bindings.checking_collation(cx, |it| with_stack(|| self.bind(session, cx, it)))?;
+        let action = with_stack(|| self.bind(session, cx, &mut bindings))?;
         // An interrupted planner has cut its search short, and that plan must not be kept.
         spend(0)?;
         if self.0.explain == Some(Explain::Analyze) && !matches!(action, Action::Query(_)) {

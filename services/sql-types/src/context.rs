@@ -25,8 +25,6 @@ pub struct Context {
     pub clock: Option<fn() -> i64>,
     /// `collation_connection`.
     pub collation: Collation,
-    /// Whether that only stands in for a missing collation that the client has asked for.
-    pub lacks_collation: bool,
     /// Whether warnings are errors: true for writes in strict mode without IGNORE.
     pub strict: bool,
     /// The server whose statement event a replica runs. Computing with a day that does not exist is
@@ -72,7 +70,6 @@ impl Context {
             now_micros,
             clock: None,
             collation: Collation::DEFAULT,
-            lacks_collation: false,
             strict: false,
             replicates: None,
             max_allowed_packet: 64 << 20,
@@ -200,7 +197,6 @@ impl Serialize for Context {
             now_micros,
             clock: _,
             collation,
-            lacks_collation,
             strict,
             replicates,
             max_allowed_packet,
@@ -211,22 +207,20 @@ impl Serialize for Context {
         } = self;
         let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);
         let checks = (strict, replicates);
-        (mode.0, zone.to_string(), now_micros, collation, lacks_collation, checks, limits)
-            .serialize(serializer)
+        (mode.0, zone.to_string(), now_micros, collation, checks, limits).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Context {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Context, D::Error> {
-        let (mode, zone, now_micros, collation, lacks_collation, checks, limits) =
-            <(u64, String, _, _, _, _, _)>::deserialize(deserializer)?;
+        let (mode, zone, now_micros, collation, checks, limits) =
+            <(u64, String, _, _, _, _)>::deserialize(deserializer)?;
         let (max_allowed_packet, group_concat_max_len, div_precision_increment) = limits;
         let (strict, replicates) = checks;
         Ok(Context {
             mode: SqlMode(mode),
             zone: TimeZone::parse(&zone).map_err(serde::de::Error::custom)?,
             collation,
-            lacks_collation,
             strict,
             replicates,
             max_allowed_packet,

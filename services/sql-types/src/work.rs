@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 pub(crate) const LARGE_BYTES: usize = 8 << 10;
 /// The most memory of one JSON document or sort key.
 const VALUE_BYTES_MAX: usize = 256 << 20;
-const PIECE_BYTES: usize = 4 << 10;
+pub(crate) const PIECE_BYTES: usize = 4 << 10;
 
 /// Reports work. Fails if the statement must end, and then every later call fails too.
 #[inline]

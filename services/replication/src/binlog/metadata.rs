@@ -9,7 +9,7 @@ use super::{Decoded, ReadExt};
 use base::codec::Reader;
 use bytes::Bytes;
 use sql_query::schema::Column;
-use sql_types::{Charset, Error, Kind, Type, Value};
+use sql_types::{Charset, Collation, Error, Kind, Type, Value};
 use std::collections::BTreeMap;
 
 /// The tags of the optional fields.
@@ -187,13 +187,13 @@ fn other_encoding(id: u64, ours: &Type) -> Option<Mismatch> {
         | 576..=578
         | 608..=610
         | 2048..=2559 => charset.is_recoded(),
-        5 | 8 | 15 | 31 | 47..=49 | 94 => is_utf8 || charset.hides_ascii(),
-        28 | 87 => charset != Charset::Gbk,
-        248..=250 => charset != Charset::Gb18030,
+        5 | 8 | 15 | 31 | 47..=49 | 94 => {
+            is_utf8 || charset.is_recoded() && charset != Charset::Latin1
+        }
         35 | 54..=56 | 60..=62 | 90 | 101..=124 | 128..=183 => return Some(Mismatch::WideCharset),
         // These are ascii, binary, and those that are not known here.
         11 | 65 | 63 | 324.. => false,
-        _ => true,
+        known => Collation::from_id(known as u16).is_none_or(|it| it.charset() != charset),
     };
     differs.then_some(Mismatch::Charset)
 }

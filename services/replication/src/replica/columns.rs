@@ -208,8 +208,8 @@ impl Column {
             }
             Kind::Char if self.charset.is_empty() == ty.is_text() => Some(Mismatch::Padding),
             _ if ty.is_text() => match (&*self.charset, ty.collation.charset()) {
-                ("" | "ascii", _) | ("latin1", Charset::Latin1) => None,
-                ("gbk", Charset::Gbk) | ("gb18030", Charset::Gb18030) => None,
+                ("" | "ascii", _) => None,
+                (theirs, ours) if theirs == ours.name() => None,
                 ("utf8" | "utf8mb3" | "utf8mb4", Charset::Utf8mb3 | Charset::Utf8mb4) => None,
                 ("ucs2" | "utf16" | "utf16le" | "utf32", _) => Some(Mismatch::WideCharset),
                 _ => Some(Mismatch::Charset),

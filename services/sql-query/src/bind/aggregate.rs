@@ -53,9 +53,6 @@ impl<'a> Binder<'a> {
         let (name, distinct) = (call.name.to_string(), call.distinct);
         let mut args = self.expressions(&call.args)?;
         self.record(&name, &args);
-        if distinct && self.cx.lacks_collation {
-            self.record_keys("distinct", &args);
-        }
         if matches!(name.as_str(), "min" | "max" | "group_concat") {
             args = args.iter().map(|arg| arg.clone().converted(&arg.ty)).collect();
         }

@@ -224,7 +224,7 @@ impl<'a> Binder<'a> {
         if let Some((ast::RETURNING_JSON | ast::RETURNING_TEXT, _)) = value.as_call() {
             function = function.returning();
         }
-        let ty = self.as_of_connection(function.ty.clone());
+        let ty = function.ty.clone();
         self.record_conversion("cast", &value, &ty);
         let reading = cast_reading(&value, &ty);
         let value = date_for_cast(deliver(value, reading), &ty);

@@ -31,7 +31,6 @@ pub(crate) mod row;
 mod scope;
 mod search;
 mod select;
-mod stand_in;
 mod table;
 mod variables;
 mod view;

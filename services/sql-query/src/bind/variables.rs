@@ -70,7 +70,6 @@ impl Binder<'_> {
             (Some(ty), _) | (None, Some(ty)) => variable_type(ty),
             (None, None) => Type { coercibility: Coercibility::Null, ..text },
         };
-        let ty = if ty.coercibility == Coercibility::Null { ty } else { self.as_of_connection(ty) };
         self.bindings.reads_variables = true;
         let volatile = self.bindings.assigns;
         self.bindings.volatile_count += usize::from(volatile);

@@ -39,9 +39,7 @@ pub(super) fn beside_limit(
     limit: &[u8],
     is_lower: bool,
 ) -> Option<Vec<KeyRange>> {
-    let collation = layout.table.columns[part.column].ty.collation.name();
-    // These have further levels of weights, or other weights for ASCII.
-    if collation.contains("_as_") || collation.contains("chinese") {
+    if !layout.table.columns[part.column].ty.collation.has_plain_ascii() {
         return None;
     }
     let most = LIMIT_CHARACTERS_MAX.min(part.prefix? as usize);

@@ -215,7 +215,7 @@ impl<'a> Run<'a> {
     fn trial_context(&self) -> Context {
         let mut trial = self.cx.quiet();
         (trial.clock, trial.strict) = (self.cx.clock, true);
-        (trial.collation, trial.lacks_collation) = (self.cx.collation, self.cx.lacks_collation);
+        trial.collation = self.cx.collation;
         trial.max_allowed_packet = self.cx.max_allowed_packet;
         trial.div_precision_increment = self.cx.div_precision_increment;
         trial

@@ -477,7 +477,8 @@ pub(super) fn pattern_prefix(
     pattern: &[u8],
 ) -> Vec<u8> {
     let length = pattern.iter().position(|byte| b"%_\\".contains(byte)).unwrap_or(pattern.len());
-    let literal = pattern[..length].trim_ascii_end();
+    let collation = layout.table.columns[part.column].ty.collation;
+    let literal = collation.steady_beginning(&pattern[..length]).trim_ascii_end();
     let key =
         |ending: &[u8]| extend(layout, prefix, part, &Value::string([literal, ending].concat()));
     let mut common = key(b"");

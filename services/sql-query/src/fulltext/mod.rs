@@ -127,7 +127,7 @@ impl TextIndex {
         }
         let mut entries = BTreeMap::from([(self.key(DOCUMENT, primary_key, &[]), Bytes::new())]);
         for (word, (count, text)) in words {
-            let text = if self.tokenizer.has_levels() { text.as_bytes() } else { &[] };
+            let text = if self.tokenizer.blurs_prefixes() { text.as_bytes() } else { &[] };
             let (count, length) = (count.to_be_bytes(), (word.len() as u16).to_be_bytes());
             let value = [&[POSTING_FORMAT][..], &count, &length, text].concat();
             entries.insert(self.key(POSTING, &word, primary_key), value.into());

@@ -79,6 +79,7 @@ impl Tokenizer {
 
     /// Returns the bytes with which the keys of all words begin that have this prefix.
     pub fn stem(&self, prefix: &str) -> Vec<u8> {
+        let prefix = &prefix[..self.collation.steady_beginning(prefix.as_bytes()).len()];
         let mut stem = self.key(prefix);
         for ending in ['z', '\u{4e00}', '\u{fffd}'] {
             let other = self.key(&format!("{prefix}{ending}"));
@@ -87,15 +88,15 @@ impl Tokenizer {
         stem
     }
 
-    /// Returns whether keys have the weights of accents after those of all letters. Words with
-    /// one stem can then have different prefixes.
-    pub fn has_levels(&self) -> bool {
-        matches!(self.collation, Collation::Utf8mb4AsCi | Collation::Utf8mb4AsCs)
+    /// Returns whether words with one stem can have different prefixes.
+    pub fn blurs_prefixes(&self) -> bool {
+        self.collation.blurs_beginnings()
     }
 
     /// Returns whether a word that has the stem of a prefix has the prefix too.
     pub fn confirms_prefix(&self, word: &str, prefix: &str) -> bool {
-        !self.has_levels() || self.key(beginning(word, prefix.chars().count())) == self.key(prefix)
+        !self.blurs_prefixes()
+            || self.key(beginning(word, prefix.chars().count())) == self.key(prefix)
     }
 
     fn lower_key(&self, token: &str) -> Vec<u8> {

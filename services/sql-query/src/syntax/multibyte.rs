@@ -1,4 +1,4 @@
-//! Statements in gbk and gb18030, where a character may end with a backslash or a backtick.
+//! Statements in gbk, cp932 and the like, where a character may end with a backslash or a backtick.
 //!
 //! As in MySQL, such a byte belongs to its character, and a backslash escapes exactly one byte.
 //! Clients rely on both when they escape a string.

@@ -36,8 +36,10 @@ const BEYOND_LATIN1: Ranges = &[0x100..=0x10FFFF];
 impl Collation {
     /// The character in upper case.
     pub fn to_upper(self, character: char) -> char {
-        if let Some(chinese) = self.charset().chinese() {
-            return chinese.to_upper(character);
+        if let Some(coded) = self.charset().coded() {
+            return coded.to_upper(character);
+        } else if character == 'i' && self.is_turkish() {
+            return 'İ';
         }
         let mut full = character.to_uppercase();
         let partner = match character {
@@ -53,10 +55,17 @@ impl Collation {
 
     /// The character in lower case.
     pub fn to_lower(self, character: char) -> char {
-        if let Some(chinese) = self.charset().chinese() {
-            return chinese.to_lower(character);
+        if let Some(coded) = self.charset().coded() {
+            return coded.to_lower(character);
+        } else if character == 'I' && self.is_turkish() {
+            return 'ı';
         }
         self.paired(character, character.to_lowercase().next())
+    }
+
+    /// The `0900` collations for Turkish have the usual cases.
+    fn is_turkish(self) -> bool {
+        matches!(self, Collation::Utf8mb3TurkishCi | Collation::Utf8mb4TurkishCi)
     }
 
     fn paired(self, character: char, partner: Option<char>) -> char {
@@ -69,7 +78,7 @@ impl Collation {
     }
 
     fn unpaired(self) -> &'static [Ranges] {
-        match (self.charset(), self.scheme()) {
+        match (self.charset(), self.scheme().base()) {
             (Charset::Latin1, _) => &[BEYOND_LATIN1],
             (_, Scheme::Uca900(_) | Scheme::Bytes) => &[AFTER_9_0],
             (_, Scheme::Uca520) => &[AFTER_9_0, AFTER_5_2],

@@ -1,29 +1,68 @@
 //! Character sets, and conversion between them and UTF-8.
 
 use super::Collation;
-use super::chinese::{Chinese, GB18030, GBK};
+use super::coded::Coded;
 use crate::{Error, Kind, Result, Type, Value};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
-/// One of MySQL's character sets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Charset {
-    /// Bytes that are not text.
-    Binary,
-    /// US ASCII.
-    Ascii,
-    /// Windows-1252, which MySQL calls `latin1`.
-    Latin1,
-    /// UTF-8 without the characters that need four bytes.
-    Utf8mb3,
-    /// UTF-8.
-    Utf8mb4,
-    /// Chinese in one or two bytes.
-    Gbk,
-    /// gbk, and the rest of Unicode in four bytes.
-    Gb18030,
+macro_rules! charsets {
+    ($($variant:ident = $name:literal, $default:ident, $binary:ident, $bytes:literal $(, $coded:ident)?;)*) => {
+        /// One of MySQL's character sets.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        pub enum Charset {
+            $(#[doc = $name] $variant,)*
+        }
+
+        const FACTS: &[(&str, Collation, Collation, u32)] =
+            &[$(($name, Collation::$default, Collation::$binary, $bytes)),*];
+
+        impl Charset {
+            /// All supported character sets.
+            pub const ALL: &[Charset] = &[$(Charset::$variant),*];
+
+            pub(super) fn coded(self) -> Option<&'static Coded> {
+                match self {
+                    $($(Charset::$variant => {
+                        const FILE: &[u8] = include_bytes!(concat!("../../tables/coded/", $name, ".bin"));
+                        static TABLES: $coded = $coded::new(Charset::$variant, FILE);
+                        Some(&TABLES)
+                    })?)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+// Each has its default collation, its binary one, and the length of its longest character. `latin1`
+// is Windows-1252.
+charsets! {
+    Binary = "binary", Binary, Binary, 1;
+    Ascii = "ascii", AsciiGeneralCi, AsciiBin, 1;
+    Latin1 = "latin1", Latin1SwedishCi, Latin1Bin, 1;
+    Utf8mb3 = "utf8mb3", Utf8mb3GeneralCi, Utf8mb3Bin, 3;
+    Utf8mb4 = "utf8mb4", Utf8mb4AiCi, Utf8mb4Bin, 4;
+    Gbk = "gbk", GbkChineseCi, GbkBin, 2, Coded;
+    Gb18030 = "gb18030", Gb18030ChineseCi, Gb18030Bin, 4, Coded;
+    Big5 = "big5", Big5ChineseCi, Big5Bin, 2, Coded;
+    Cp850 = "cp850", Cp850GeneralCi, Cp850Bin, 1, Coded;
+    Cp852 = "cp852", Cp852GeneralCi, Cp852Bin, 1, Coded;
+    Cp866 = "cp866", Cp866GeneralCi, Cp866Bin, 1, Coded;
+    Cp932 = "cp932", Cp932JapaneseCi, Cp932Bin, 2, Coded;
+    Cp1250 = "cp1250", Cp1250GeneralCi, Cp1250Bin, 1, Coded;
+    Cp1251 = "cp1251", Cp1251GeneralCi, Cp1251Bin, 1, Coded;
+    Cp1256 = "cp1256", Cp1256GeneralCi, Cp1256Bin, 1, Coded;
+    Cp1257 = "cp1257", Cp1257GeneralCi, Cp1257Bin, 1, Coded;
+    Euckr = "euckr", EuckrKoreanCi, EuckrBin, 2, Coded;
+    Gb2312 = "gb2312", Gb2312ChineseCi, Gb2312Bin, 2, Coded;
+    Greek = "greek", GreekGeneralCi, GreekBin, 1, Coded;
+    Hebrew = "hebrew", HebrewGeneralCi, HebrewBin, 1, Coded;
+    Koi8r = "koi8r", Koi8rGeneralCi, Koi8rBin, 1, Coded;
+    Koi8u = "koi8u", Koi8uGeneralCi, Koi8uBin, 1, Coded;
+    Latin2 = "latin2", Latin2GeneralCi, Latin2Bin, 1, Coded;
+    Latin5 = "latin5", Latin5TurkishCi, Latin5Bin, 1, Coded;
 }
 
 /// The characters of the bytes 0x80 to 0x9F in `latin1`. All other bytes are their own code point.
@@ -33,17 +72,6 @@ const LATIN1_HIGH: [char; 32] = [
 ];
 
 impl Charset {
-    /// All supported character sets.
-    pub const ALL: &[Charset] = &[
-        Charset::Ascii,
-        Charset::Binary,
-        Charset::Gb18030,
-        Charset::Gbk,
-        Charset::Latin1,
-        Charset::Utf8mb3,
-        Charset::Utf8mb4,
-    ];
-
     /// Finds a character set by name, in any case. `utf8` means `utf8mb3`.
     pub fn from_name(name: &str) -> Result<Charset> {
         let wanted = if name.eq_ignore_ascii_case("utf8") { "utf8mb3" } else { name };
@@ -57,66 +85,37 @@ impl Charset {
 
     /// Its name in SQL.
     pub fn name(self) -> &'static str {
-        match self {
-            Charset::Binary => "binary",
-            Charset::Ascii => "ascii",
-            Charset::Latin1 => "latin1",
-            Charset::Utf8mb3 => "utf8mb3",
-            Charset::Utf8mb4 => "utf8mb4",
-            Charset::Gbk => "gbk",
-            Charset::Gb18030 => "gb18030",
-        }
+        FACTS[self as usize].0
     }
 
     /// The collation that applies when only the character set is named.
     pub fn default_collation(self) -> Collation {
-        match self {
-            Charset::Binary => Collation::Binary,
-            Charset::Ascii => Collation::AsciiGeneralCi,
-            Charset::Latin1 => Collation::Latin1SwedishCi,
-            Charset::Utf8mb3 => Collation::Utf8mb3GeneralCi,
-            Charset::Utf8mb4 => Collation::DEFAULT,
-            Charset::Gbk => Collation::GbkChineseCi,
-            Charset::Gb18030 => Collation::Gb18030ChineseCi,
-        }
+        FACTS[self as usize].1
     }
 
     /// The collation that the column attribute `BINARY` chooses.
     pub fn binary_collation(self) -> Collation {
-        match self {
-            Charset::Binary => Collation::Binary,
-            Charset::Ascii => Collation::AsciiBin,
-            Charset::Latin1 => Collation::Latin1Bin,
-            Charset::Utf8mb3 => Collation::Utf8mb3Bin,
-            Charset::Utf8mb4 => Collation::Utf8mb4Bin,
-            Charset::Gbk => Collation::GbkBin,
-            Charset::Gb18030 => Collation::Gb18030Bin,
-        }
+        FACTS[self as usize].2
     }
 
     /// The length of its longest character.
     pub fn max_bytes(self) -> u32 {
-        match self {
-            Charset::Binary | Charset::Ascii | Charset::Latin1 => 1,
-            Charset::Gbk => 2,
-            Charset::Utf8mb3 => 3,
-            Charset::Utf8mb4 | Charset::Gb18030 => 4,
-        }
+        FACTS[self as usize].3
     }
 
     /// Whether its bytes differ from the UTF-8 in which text is held.
     pub fn is_recoded(self) -> bool {
-        matches!(self, Charset::Latin1 | Charset::Gbk | Charset::Gb18030)
+        !matches!(self, Charset::Binary | Charset::Ascii | Charset::Utf8mb3 | Charset::Utf8mb4)
     }
 
     /// Whether a later byte of a character may look like ASCII, such as a backslash.
     pub fn hides_ascii(self) -> bool {
-        self.chinese().is_some()
+        self.is_recoded() && self.max_bytes() > 1
     }
 
     /// How many bytes a scanner that looks for ASCII must skip at the beginning of `bytes`.
     pub fn step(self, bytes: &[u8]) -> usize {
-        self.chinese().map_or(1, |chinese| chinese.first_length(bytes))
+        self.coded().map_or(1, |coded| coded.first_length(bytes))
     }
 
     /// The number of bytes that a text takes in this set.
@@ -130,10 +129,10 @@ impl Charset {
             return self.default_collation().offset(utf8, room);
         }
         let text = utf8.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        let Some(chinese) = self.chinese() else { return text.floor_char_boundary(room) };
+        let Some(coded) = self.coded() else { return text.floor_char_boundary(room) };
         let mut taken = 0;
         let overflows = |character| {
-            taken += chinese.bytes(character).map_or(1, |bytes| bytes.len());
+            taken += coded.bytes(character).map_or(1, |bytes| bytes.len());
             taken > room
         };
         text.find(overflows).unwrap_or(text.len())
@@ -148,27 +147,16 @@ impl Charset {
         }
     }
 
-    pub(super) fn chinese(self) -> Option<&'static Chinese> {
-        match self {
-            Charset::Gbk => Some(&GBK),
-            Charset::Gb18030 => Some(&GB18030),
-            _ => None,
-        }
-    }
-
     /// Converts from UTF-8. Characters that the set lacks become `?`.
     pub fn encode(self, utf8: &[u8]) -> Cow<'_, [u8]> {
         if !self.is_recoded() || utf8.is_ascii() {
             return self.restrict(utf8);
         }
         let text = String::from_utf8_lossy(utf8);
-        let Some(chinese) = self.chinese() else {
+        let Some(coded) = self.coded() else {
             return text.chars().map(|c| latin1_byte(c).unwrap_or(b'?')).collect();
         };
-        text.chars()
-            .filter_map(|c| chinese.bytes(c).or_else(|| chinese.bytes('?')))
-            .flatten()
-            .collect()
+        text.chars().filter_map(|c| coded.bytes(c).or_else(|| coded.bytes('?'))).flatten().collect()
     }
 
     /// Converts to UTF-8. Invalid bytes give invalid UTF-8, which is refused when it is stored as text.
@@ -176,10 +164,10 @@ impl Charset {
         if !self.is_recoded() || bytes.is_ascii() {
             return Cow::Borrowed(bytes);
         }
-        if let Some(chinese) = self.chinese() {
+        if let Some(coded) = self.coded() {
             let (mut text, mut rest) = (Vec::with_capacity(bytes.len() * 3 / 2), bytes);
-            while let Some(code) = rest.split_off(..chinese.first_length(rest)) {
-                match chinese.character(code) {
+            while let Some(code) = rest.split_off(..coded.first_length(rest)) {
+                match coded.character(code) {
                     Some(character) => text.extend(character.encode_utf8(&mut [0; 4]).bytes()),
                     None => text.push(0xFF),
                 }
@@ -206,10 +194,10 @@ impl Charset {
     pub fn contains(self, character: char) -> bool {
         match self {
             Charset::Binary | Charset::Utf8mb4 | Charset::Gb18030 => true,
-            Charset::Gbk => GBK.bytes(character).is_some(),
             Charset::Ascii => character.is_ascii(),
             Charset::Latin1 => latin1_byte(character).is_some(),
             Charset::Utf8mb3 => character <= '\u{FFFF}',
+            _ => self.coded().is_some_and(|it| it.bytes(character).is_some()),
         }
     }
 }
@@ -269,6 +257,5 @@ pub(super) fn latin1_byte(character: char) -> Option<u8> {
 }
 
 /// MySQL's other character sets.
-const MISSING: &str = "armscii8 big5 cp1250 cp1251 cp1256 cp1257 cp850 cp852 cp866 cp932 dec8 \
-    eucjpms euckr gb2312 geostd8 greek hebrew hp8 keybcs2 koi8r koi8u latin2 latin5 \
-    latin7 macce macroman sjis swe7 tis620 ucs2 ujis utf16 utf16le utf32";
+const MISSING: &str = "armscii8 dec8 eucjpms geostd8 hp8 keybcs2 latin7 macce macroman sjis swe7 \
+    tis620 ucs2 ujis utf16 utf16le utf32";

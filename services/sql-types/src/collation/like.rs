@@ -42,7 +42,10 @@ impl Collation {
     pub fn like(self, text: &[u8], pattern: &[u8], escape: Option<char>) -> Result<bool> {
         let mut buffer = [0; 4];
         let escape = escape.map_or(&[][..], |escape| escape.encode_utf8(&mut buffer).as_bytes());
-        let mut pattern = Pattern { collation: self, rest: pattern, escape };
+        // As in MySQL, the kind of kana does not count here.
+        let collation =
+            if self == Collation::Utf8mb4JaAsCsKs { Collation::Utf8mb4JaAsCs } else { self };
+        let mut pattern = Pattern { collation, rest: pattern, escape };
         let first = pattern.segment()?;
         let Some(mut rest) = first.strip(text)? else { return Ok(false) };
         if first.is_last {

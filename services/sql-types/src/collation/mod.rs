@@ -5,127 +5,31 @@
 
 mod case;
 mod charset;
-mod chinese;
+mod coded;
 mod like;
+mod list;
 mod search;
+mod tailoring;
 mod weights;
 
 pub use charset::{Charset, recode, recode_literal};
+pub use list::Collation;
 
 use crate::work::Meter;
 use crate::{Error, Result};
-use serde::{Deserialize, Serialize};
+use list::FACTS;
 use std::cmp::Ordering;
 use weights::Scheme;
 
-/// One of MySQL's collations.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Collation {
-    /// `utf8mb4_0900_ai_ci`
-    #[default]
-    Utf8mb4AiCi,
-    /// `utf8mb4_0900_as_ci`
-    Utf8mb4AsCi,
-    /// `utf8mb4_0900_as_cs`
-    Utf8mb4AsCs,
-    /// `utf8mb4_0900_bin`
-    Utf8mb4NoPadBin,
-    /// `utf8mb4_bin`
-    Utf8mb4Bin,
-    /// `utf8mb4_general_ci`
-    Utf8mb4GeneralCi,
-    /// `utf8mb4_unicode_ci`
-    Utf8mb4UnicodeCi,
-    /// `utf8mb4_unicode_520_ci`
-    Utf8mb4Unicode520Ci,
-    /// `utf8mb3_general_ci`
-    Utf8mb3GeneralCi,
-    /// `utf8mb3_bin`
-    Utf8mb3Bin,
-    /// `utf8mb3_unicode_ci`
-    Utf8mb3UnicodeCi,
-    /// `utf8mb3_unicode_520_ci`
-    Utf8mb3Unicode520Ci,
-    /// `ascii_general_ci`
-    AsciiGeneralCi,
-    /// `ascii_bin`
-    AsciiBin,
-    /// `latin1_swedish_ci`
-    Latin1SwedishCi,
-    /// `latin1_general_ci`
-    Latin1GeneralCi,
-    /// `latin1_bin`
-    Latin1Bin,
-    /// `binary`
-    Binary,
-    /// `gbk_chinese_ci`
-    GbkChineseCi,
-    /// `gbk_bin`
-    GbkBin,
-    /// `gb18030_chinese_ci`
-    Gb18030ChineseCi,
-    /// `gb18030_bin`
-    Gb18030Bin,
-    /// `gb18030_unicode_520_ci`
-    Gb18030Unicode520Ci,
+impl Default for Collation {
+    fn default() -> Collation {
+        Collation::DEFAULT
+    }
 }
-
-/// Id, name, character set and weights, in the order of the variants.
-const FACTS: &[(u16, &str, Charset, Scheme)] = &[
-    (255, "utf8mb4_0900_ai_ci", Charset::Utf8mb4, Scheme::Uca900(1)),
-    (305, "utf8mb4_0900_as_ci", Charset::Utf8mb4, Scheme::Uca900(2)),
-    (278, "utf8mb4_0900_as_cs", Charset::Utf8mb4, Scheme::Uca900(3)),
-    (309, "utf8mb4_0900_bin", Charset::Utf8mb4, Scheme::Bytes),
-    (46, "utf8mb4_bin", Charset::Utf8mb4, Scheme::PaddedBytes),
-    (45, "utf8mb4_general_ci", Charset::Utf8mb4, Scheme::General),
-    (224, "utf8mb4_unicode_ci", Charset::Utf8mb4, Scheme::Uca400),
-    (246, "utf8mb4_unicode_520_ci", Charset::Utf8mb4, Scheme::Uca520),
-    (33, "utf8mb3_general_ci", Charset::Utf8mb3, Scheme::General),
-    (83, "utf8mb3_bin", Charset::Utf8mb3, Scheme::PaddedBytes),
-    (192, "utf8mb3_unicode_ci", Charset::Utf8mb3, Scheme::Uca400),
-    (214, "utf8mb3_unicode_520_ci", Charset::Utf8mb3, Scheme::Uca520),
-    (11, "ascii_general_ci", Charset::Ascii, Scheme::General),
-    (65, "ascii_bin", Charset::Ascii, Scheme::PaddedBytes),
-    (8, "latin1_swedish_ci", Charset::Latin1, Scheme::Swedish),
-    (48, "latin1_general_ci", Charset::Latin1, Scheme::Latin1General),
-    (47, "latin1_bin", Charset::Latin1, Scheme::Latin1Bytes),
-    (63, "binary", Charset::Binary, Scheme::Bytes),
-    (28, "gbk_chinese_ci", Charset::Gbk, Scheme::Chinese(Charset::Gbk)),
-    (87, "gbk_bin", Charset::Gbk, Scheme::ChineseBytes),
-    (248, "gb18030_chinese_ci", Charset::Gb18030, Scheme::Chinese(Charset::Gb18030)),
-    (249, "gb18030_bin", Charset::Gb18030, Scheme::ChineseBytes),
-    (250, "gb18030_unicode_520_ci", Charset::Gb18030, Scheme::Uca520),
-];
 
 impl Collation {
     /// The default of the server.
     pub const DEFAULT: Collation = Collation::Utf8mb4AiCi;
-    /// All supported collations.
-    pub const ALL: &[Collation] = &[
-        Collation::Utf8mb4AiCi,
-        Collation::Utf8mb4AsCi,
-        Collation::Utf8mb4AsCs,
-        Collation::Utf8mb4NoPadBin,
-        Collation::Utf8mb4Bin,
-        Collation::Utf8mb4GeneralCi,
-        Collation::Utf8mb4UnicodeCi,
-        Collation::Utf8mb4Unicode520Ci,
-        Collation::Utf8mb3GeneralCi,
-        Collation::Utf8mb3Bin,
-        Collation::Utf8mb3UnicodeCi,
-        Collation::Utf8mb3Unicode520Ci,
-        Collation::AsciiGeneralCi,
-        Collation::AsciiBin,
-        Collation::Latin1SwedishCi,
-        Collation::Latin1GeneralCi,
-        Collation::Latin1Bin,
-        Collation::Binary,
-        Collation::GbkChineseCi,
-        Collation::GbkBin,
-        Collation::Gb18030ChineseCi,
-        Collation::Gb18030Bin,
-        Collation::Gb18030Unicode520Ci,
-    ];
 
     /// Finds a collation by name, in any case. `utf8` means `utf8mb3`.
     pub fn from_name(name: &str) -> Result<Collation> {
@@ -166,8 +70,27 @@ impl Collation {
     pub fn is_exact(self) -> bool {
         matches!(
             self.scheme(),
-            Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes | Scheme::ChineseBytes
+            Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes | Scheme::CodedBytes
         )
+    }
+
+    /// Whether each printable ASCII character has one weight of its own, above that of a space.
+    pub fn has_plain_ascii(self) -> bool {
+        !matches!(self.scheme(), Scheme::Coded(_) | Scheme::Tailored(..) | Scheme::Uca900(2..))
+    }
+
+    /// Whether it has further levels of weights, or letters of several characters. Texts whose keys
+    /// begin alike may then begin with different characters.
+    pub fn blurs_beginnings(self) -> bool {
+        self.scheme().levels() > 1 || self.scheme().contractions().is_some()
+    }
+
+    /// The beginning of a text whose weights are the same whatever follows it, also if its characters
+    /// are replaced with equal ones. In Czech that ends before a `c`, since `ch` sorts after `h`.
+    pub fn steady_beginning(self, text: &[u8]) -> &[u8] {
+        let Some(tailoring) = self.scheme().contractions() else { return text };
+        let steady = self.characters(text).take_while(|it| tailoring.is_steady(it));
+        &text[..steady.map(<[u8]>::len).sum()]
     }
 
     /// Compares two short strings, such as labels.
@@ -201,19 +124,14 @@ impl Collation {
     }
 }
 
-/// The languages for which MySQL has collations of their own.
-const LANGUAGES: &str = "bg bs croatian cs czech da danish de eo es esperanto estonian et german1 \
-    german2 gl hr hu hungarian icelandic is ja la latvian lithuanian lt lv mn nb nn persian pl \
-    polish ro roman romanian ru sinhala sk sl slovak slovenian spanish spanish2 sr sv swedish tr \
-    turkish vi vietnamese zh";
+/// The collations of Unicode that would change the weights of most characters.
+const MISSING: [&str; 2] = ["utf8mb4_da_0900_as_cs", "utf8mb4_zh_0900_as_cs"];
 
 /// Whether a name that is unknown here has the form of one of MySQL's collations.
 fn is_of_mysql(name: &str) -> bool {
-    let mut parts = name.split('_');
-    match (Charset::from_name(parts.next().unwrap_or_default()), parts.next()) {
-        (Ok(_), Some(_)) if name == "latin1_general_cs" => true,
-        (Ok(_), Some(language)) => LANGUAGES.split(' ').any(|known| known == language),
-        (Err(error), Some(_)) => error.code == 1235,
-        (_, None) => false,
+    match name.split_once('_').map(|(charset, _)| Charset::from_name(charset)) {
+        Some(Ok(charset)) => MISSING.contains(&name) || charset.coded().is_some(),
+        Some(Err(error)) => error.code == 1235,
+        None => false,
     }
 }

@@ -1,6 +1,7 @@
 //! Counts the characters of a string, and finds one string in another.
 
 use super::Collation;
+use super::weights::Scheme;
 use crate::Result;
 use crate::store::without_padding;
 use crate::work::spend;
@@ -15,8 +16,9 @@ impl Collation {
             return Ok(memmem::find(text, needle));
         }
         let is_printable = needle.iter().all(|byte| matches!(byte, b' '..=b'~'));
-        // In gbk, `~` equals `Y`.
-        let folds_only_case = self.name().ends_with("_ci") && self != Collation::GbkChineseCi;
+        // In gbk, `~` equals `Y`, and in Turkish, `I` does not equal `i`.
+        let folds_only_case = self.name().ends_with("_ci")
+            && !matches!(self.scheme(), Scheme::Coded(_) | Scheme::Tailored(..));
         if is_printable && text.is_ascii() && folds_only_case {
             return Ok(memmem::find(&text.to_ascii_lowercase(), &needle.to_ascii_lowercase()));
         }

@@ -1,9 +1,10 @@
 //! The weights of characters, and the sort keys that are made of them.
 
 use super::charset::latin1_byte;
+use super::tailoring::Tailoring;
 use super::{Charset, Collation};
 use crate::Result;
-use crate::work::{Meter, pieces, pieces_of, spend};
+use crate::work::{Meter, PIECE_BYTES, pieces, pieces_of, spend};
 use std::cell::OnceCell;
 use std::cmp::Ordering;
 use std::sync::LazyLock;
@@ -15,6 +16,9 @@ const BEYOND_LATIN1: u16 = 0x100;
 /// The same for ascii and utf8mb3, where `é` must not match `e`, nor an emoji U+FFFD.
 const BEYOND_CHARSET: [u16; 2] = [0xFFFF; 2];
 
+/// `WEIGHT_STRING` has this level only for a text with kana.
+const KANA_LEVEL: usize = 3;
+
 const WEIGHING_WORK: usize = 8;
 /// A comparison weighs so many bytes at a time, since it mostly ends early.
 const COMPARED_BYTES: usize = 64;
@@ -25,9 +29,9 @@ pub(super) enum Scheme {
     Bytes,
     PaddedBytes,
     Latin1Bytes,
-    /// The collation `chinese_ci` of this character set.
-    Chinese(Charset),
-    ChineseBytes,
+    /// The default collation of a character set that has [codes of its own](super::coded).
+    Coded(Charset),
+    CodedBytes,
     General,
     Swedish,
     Latin1General,
@@ -35,6 +39,8 @@ pub(super) enum Scheme {
     Uca520,
     /// With this many levels: letters, then accents, then case.
     Uca900(usize),
+    /// With this many levels too.
+    Tailored(&'static Tailoring, usize),
 }
 
 impl Scheme {
@@ -44,16 +50,44 @@ impl Scheme {
             Scheme::Bytes | Scheme::Uca900(_) => None,
             Scheme::Uca400 => Some(0x0209),
             Scheme::Uca520 => Some(0x020A),
+            Scheme::Tailored(tailoring, _) => tailoring.base.space(),
             _ => Some(0x20),
         }
+    }
+
+    /// The scheme whose weights this one changes, or else itself.
+    pub fn base(self) -> Scheme {
+        if let Scheme::Tailored(tailoring, _) = self { tailoring.base } else { self }
+    }
+
+    /// Its tailoring, if the weights of a character may depend on its neighbours.
+    pub fn contractions(self) -> Option<&'static Tailoring> {
+        let Scheme::Tailored(tailoring, _) = self else { return None };
+        tailoring.has_contractions().then_some(tailoring)
+    }
+
+    /// Cuts a text into pieces of about so many bytes, which can be weighed one by one.
+    fn pieces(self, mut text: &[u8], bytes: usize) -> impl Iterator<Item = &[u8]> {
+        let contractions = self.contractions();
+        std::iter::from_fn(move || {
+            let mut length = pieces_of(text, bytes).next()?.len();
+            if let Some(tailoring) = contractions {
+                let least = std::mem::take(&mut length);
+                while length < least {
+                    length += tailoring.first_length(&text[length..]);
+                }
+            }
+            text.split_off(..length)
+        })
     }
 
     pub fn compare(self, a: &[u8], b: &[u8], charset: Charset, meter: &Meter) -> Result<Ordering> {
         if self == Scheme::Bytes {
             return meter.spend(a.len().min(b.len()) / 8).map(|()| a.cmp(b));
         }
-        // Weights do not depend on their neighbours, so a common beginning decides nothing.
-        let common = a.iter().zip(b).take_while(|(a, b)| a == b && a.is_ascii()).count();
+        // Without contractions, a common beginning decides nothing.
+        let common = a.iter().zip(b).take_while(|(a, b)| a == b && a.is_ascii());
+        let common = if self.contractions().is_some() { 0 } else { common.count() };
         let (a, b) = (&a[common..], &b[common..]);
         meter.spend(common + 10)?;
         if let Some(order) = self.compare_ascii(a, b) {
@@ -61,8 +95,8 @@ impl Scheme {
         }
         for level in 0..self.levels() {
             let weigh = |piece| self.weights(piece, level, charset);
-            let mut a = Weights::new(pieces_of(a, COMPARED_BYTES).map(weigh));
-            let mut b = Weights::new(pieces_of(b, COMPARED_BYTES).map(weigh));
+            let mut a = Weights::new(self.pieces(a, COMPARED_BYTES).map(weigh));
+            let mut b = Weights::new(self.pieces(b, COMPARED_BYTES).map(weigh));
             loop {
                 let (x, y) = match (a.next(meter)?, b.next(meter)?) {
                     (None, None) => break,
@@ -118,7 +152,7 @@ impl Scheme {
         }
         let (padding, mut spaces) = (self.space(), 0);
         for level in 0..self.levels() {
-            for piece in pieces(text) {
+            for piece in self.pieces(text, PIECE_BYTES) {
                 let (mut buffer, long) = ([0; COMPARED_BYTES], OnceCell::new());
                 let weights = self.weigh_ascii(piece, level, &mut buffer).unwrap_or_else(|| {
                     long.get_or_init(|| self.weights(piece, level, charset)).as_slice()
@@ -155,8 +189,11 @@ impl Scheme {
     pub fn ascii(self, byte: u8) -> Option<u16> {
         match self.table(0) {
             _ if !byte.is_ascii() => None,
-            None if let Scheme::Chinese(charset) = self => {
-                charset.chinese()?.weight(byte.into()).map(|weight| weight as u16)
+            None if let Scheme::Coded(charset) = self => {
+                charset.coded()?.weight(byte.into()).map(|weight| weight as u16)
+            }
+            None if let Scheme::Tailored(tailoring, _) = self => {
+                tailoring.ascii(0)[usize::from(byte)]
             }
             None => Some(byte.into()),
             Some(table) => table.ascii[usize::from(byte)],
@@ -169,6 +206,7 @@ impl Scheme {
             LazyLock::new(|| std::array::from_fn(|code| Some(code as u16)));
         match self {
             Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes => Some(&CODES),
+            Scheme::Tailored(tailoring, _) => Some(tailoring.ascii(level)),
             _ => Some(&self.table(level)?.ascii),
         }
     }
@@ -190,7 +228,7 @@ impl Scheme {
     fn table(self, level: usize) -> Option<&'static Table> {
         Some(match self {
             Scheme::Bytes | Scheme::PaddedBytes | Scheme::Latin1Bytes => return None,
-            Scheme::Chinese(_) | Scheme::ChineseBytes => return None,
+            Scheme::Coded(_) | Scheme::CodedBytes | Scheme::Tailored(..) => return None,
             Scheme::General => &GENERAL,
             Scheme::Swedish => &SWEDISH,
             Scheme::Latin1General => &LATIN1_GENERAL,
@@ -201,14 +239,14 @@ impl Scheme {
     }
 
     pub fn levels(self) -> usize {
-        if let Scheme::Uca900(levels) = self { levels } else { 1 }
+        if let Scheme::Uca900(levels) | Scheme::Tailored(_, levels) = self { levels } else { 1 }
     }
 
     fn put(self, weight: u16, out: &mut Vec<u8>) {
         if matches!(
-            self,
+            self.base(),
             Scheme::General
-                | Scheme::Chinese(_)
+                | Scheme::Coded(_)
                 | Scheme::Uca400
                 | Scheme::Uca520
                 | Scheme::Uca900(_)
@@ -226,38 +264,51 @@ impl Scheme {
             let weight = |it| latin1_byte(it).map_or(BEYOND_LATIN1, u16::from);
             return String::from_utf8_lossy(text).chars().map(weight).collect();
         }
-        if matches!(self, Scheme::Chinese(_) | Scheme::ChineseBytes) {
-            return self.chinese_weights(text, charset);
+        if matches!(self, Scheme::Coded(_) | Scheme::CodedBytes) {
+            return self.coded_weights(text, charset);
         }
-        let Some(table) = self.table(level) else {
-            return text.iter().map(|&byte| u16::from(byte)).collect();
-        };
+        if let Scheme::Tailored(tailoring, _) = self {
+            return tailoring.weights(text, level, charset);
+        }
         let mut out = Vec::with_capacity(text.len());
+        self.put_weights(text, level, charset, &mut out);
+        out
+    }
+
+    /// Appends the weights that a table gives a text, or else its bytes.
+    pub fn put_weights(self, text: &[u8], level: usize, charset: Charset, out: &mut Vec<u16>) {
+        let Some(table) = self.table(level) else {
+            return out.extend(text.iter().map(|&byte| u16::from(byte)));
+        };
+        let start = out.len();
         out.extend(text.iter().map_while(|byte| table.ascii.get(usize::from(*byte)).copied()?));
-        for character in String::from_utf8_lossy(&text[out.len()..]).chars() {
+        for character in String::from_utf8_lossy(&text[out.len() - start..]).chars() {
             match table.get(character as u32) {
                 _ if charset != Charset::Latin1 && !charset.contains(character) => {
                     out.extend(BEYOND_CHARSET);
                 }
                 Some(weights) => out.extend_from_slice(weights),
-                None => self.implicit(character as u32, table, level, &mut out),
+                None => self.implicit(character as u32, table, level, out),
             }
         }
-        out
     }
 
     /// A weight of four bytes counts as two. Its first half is above all shorter weights.
-    fn chinese_weights(self, text: &[u8], charset: Charset) -> Vec<u16> {
-        let (chinese, mut out) = (charset.chinese(), Vec::with_capacity(text.len()));
+    fn coded_weights(self, text: &[u8], charset: Charset) -> Vec<u16> {
+        let (coded, mut out) = (charset.coded(), Vec::with_capacity(text.len()));
         for character in String::from_utf8_lossy(text).chars() {
-            if self == Scheme::ChineseBytes {
-                match chinese.and_then(|it| it.bytes(character)) {
+            if self == Scheme::CodedBytes {
+                match coded.and_then(|it| it.bytes(character)) {
                     Some(bytes) => out.extend(bytes.map(u16::from)),
                     None => out.push(BEYOND_LATIN1),
                 }
                 continue;
             }
-            match chinese.and_then(|it| it.weight(character)) {
+            match coded.and_then(|it| it.weight(character)) {
+                // Its half-width kana sort among the codes of two bytes.
+                Some(weight @ 0x80..0x100) if charset == Charset::Cp932 => {
+                    out.push((weight as u16) << 8);
+                }
                 Some(weight @ ..0x1_0000) => out.push(weight as u16),
                 Some(weight) => out.extend([(weight >> 16) as u16, weight as u16]),
                 None => out.extend(BEYOND_CHARSET),
@@ -331,7 +382,9 @@ impl Collation {
     /// The result of `WEIGHT_STRING` for a short text.
     pub fn weight_string(self, text: &[u8]) -> Vec<u8> {
         let levels = (0..self.scheme().levels()).map(|level| self.weight_bytes(text, level));
-        levels.collect::<Vec<_>>().join(&[0, 0][..])
+        let mut levels = Vec::from_iter(levels);
+        levels.truncate(KANA_LEVEL + usize::from(levels.last().is_some_and(|it| !it.is_empty())));
+        levels.join(&[0, 0][..])
     }
 
     /// The same for any text. It is passed to `put` in parts.
@@ -341,12 +394,17 @@ impl Collation {
         mut put: impl FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
         for level in 0..self.scheme().levels() {
-            if level > 0 {
+            let mut separator: &[u8] = if level == KANA_LEVEL { &[0, 0] } else { &[] };
+            if (1..KANA_LEVEL).contains(&level) {
                 put(&[0, 0])?;
             }
-            for piece in pieces(text) {
+            for piece in self.scheme().pieces(text, PIECE_BYTES) {
                 spend(WEIGHING_WORK * piece.len())?;
-                put(&self.weight_bytes(piece, level))?;
+                let weights = self.weight_bytes(piece, level);
+                if !weights.is_empty() {
+                    put(std::mem::take(&mut separator))?;
+                    put(&weights)?;
+                }
             }
         }
         Ok(())
@@ -362,8 +420,8 @@ impl Collation {
                     out.extend_from_slice(&(character as u32).to_be_bytes()[skipped..]);
                 }
             }
-            Collation::GbkChineseCi | Collation::Gb18030ChineseCi => {
-                let weight = |character| self.charset().chinese()?.weight(character);
+            _ if matches!(scheme, Scheme::Coded(_)) => {
+                let weight = |character| self.charset().coded()?.weight(character);
                 for weight in String::from_utf8_lossy(text).chars().filter_map(weight) {
                     let skipped = (weight.leading_zeros() as usize / 8).min(3);
                     out.extend_from_slice(&weight.to_be_bytes()[skipped..]);

@@ -118,10 +118,10 @@ fn stronger(
     }
     let rank = |collation: Collation| match collation.charset() {
         Charset::Ascii => 0,
-        Charset::Latin1 | Charset::Gbk | Charset::Gb18030 => 1,
         Charset::Utf8mb3 => 2,
         Charset::Utf8mb4 => 3,
         Charset::Binary => 4,
+        _ => 1,
     };
     if rank(a.0) != rank(b.0) {
         return Some(if rank(a.0) > rank(b.0) { a } else { b });

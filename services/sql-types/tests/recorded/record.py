@@ -6,6 +6,7 @@ To add a case, append a line with only the question.
 """
 
 import re
+import json
 import sys
 import zlib
 from pathlib import Path
@@ -109,6 +110,32 @@ def cases(cursor: Any, question: str) -> str:
     return str(zlib.crc32(b"".join(upper + lower for upper, lower in cursor)))
 
 
+def samples() -> list[str]:
+    """Single characters, and then pseudo-random words. The test in Rust makes the same ones."""
+    points = [*range(0x20, 0x530), *range(0x1E00, 0x1F00), *range(0x3000, 0x3100)]
+    texts, state = [chr(x) for x in [*points, *range(0x531, 0xD800, 97)]], 1
+    letters = "aAaAcCčćhHlLdDzZžsSyYgGnNjJtiIıİeoOåÅäöüñßæøąłёиЙя \u030aかカｶーゝヾ漢"
+    for length in range(3000):
+        texts.append("")
+        for _ in range(1 + length % 4 + length % 100 // 99 * 150):
+            state = state * 48271 % 0x7FFFFFFF
+            texts[-1] += letters[state % (len(letters) if length % 2 else 26)]
+    return texts
+
+
+def languages(cursor: Any, question: str) -> str:
+    """Sums up the weights of the samples that a character set holds, and then their ranks."""
+    cursor.execute(
+        "SELECT WEIGHT_STRING(s), RANK() OVER (ORDER BY s) FROM (SELECT n, x, CONVERT(x USING"
+        f" {question.split('_', maxsplit=1)[0]}) COLLATE {question} AS s FROM JSON_TABLE(%s, '$[*]'"
+        " COLUMNS (n FOR ORDINALITY, x VARCHAR(200) CHARSET utf8mb4 PATH '$')) t) converted"
+        " WHERE HEX(CONVERT(s USING utf8mb4)) = HEX(x) ORDER BY n",
+        [json.dumps(samples())],
+    )
+    columns = zip(*cursor, strict=True)
+    return " ".join(str(zlib.crc32(b"".join(it + b"," for it in column))) for column in columns)
+
+
 def main() -> None:
     """Rewrites the named files, or all."""
     port = int(sys.argv[1])
@@ -119,7 +146,8 @@ def main() -> None:
     cursor.execute("CREATE DATABASE IF NOT EXISTS recording")
     cursor.execute("USE recording")
     cursor.execute("SET time_zone = '+00:00', timestamp = 1700000000")
-    for ask in (expressions, columns, conversions, orders, weights, cases):
+    cursor.execute("SET max_sort_length = 8192, sort_buffer_size = 8388608")
+    for ask in (expressions, columns, conversions, orders, weights, cases, languages):
         if sys.argv[2:] and ask.__name__ not in sys.argv[2:]:
             continue
         path = Path(__file__).with_name(f"{ask.__name__}.txt")

@@ -2,10 +2,11 @@
 
 use super::stored::{self, GENERATION, Key, LOG_LENGTH, Record};
 use super::{Cache, Catalog, StoredTable};
+use kit::ClusterVersion;
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Locked, Mode, Store, Transaction, Wait};
-use sql_types::{Error, Result};
+use sql_types::{Collation, Error, Result};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ pub struct Edit {
     /// The newest catalog with this edit's changes and generation.
     catalog: Catalog,
     changed: BTreeSet<Key>,
+    cluster_version: ClusterVersion,
 }
 
 impl Edit {
@@ -44,7 +46,8 @@ impl Edit {
             return Err(Error::deadlock());
         }
         catalog.generation += 1;
-        Ok(Edit { txn: txn.clone(), catalog, changed: BTreeSet::new() })
+        let cluster_version = store.database().cluster_version();
+        Ok(Edit { txn: txn.clone(), catalog, changed: BTreeSet::new(), cluster_version })
     }
 
     pub fn catalog(&self) -> &Catalog {
@@ -56,8 +59,11 @@ impl Edit {
     }
 
     pub fn put(&mut self, record: Record) -> Result<()> {
-        let key = record.key();
-        self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;
+        let (key, encoded) = (record.key(), record.encode());
+        if self.cluster_version < ClusterVersion::V0_3 {
+            check_collations(&String::from_utf8_lossy(&encoded))?;
+        }
+        self.txn.put(key.bytes(), encoded).map_err(store_error)?;
         self.catalog.apply(&key, Some(record))?;
         self.changed.insert(key);
         Ok(())
@@ -93,5 +99,18 @@ impl Edit {
         }
         txn.change_catalog();
         txn.commit().await.map(drop).map_err(store_error)
+    }
+}
+
+/// Fails if an entry names a collation that release 0.2 lacks, as a value or within an expression.
+fn check_collations(entry: &str) -> Result<()> {
+    let is_named =
+        |it: &&Collation| entry.contains(&format!("\"{it:?}\"")) || entry.contains(it.name());
+    match Collation::ALL.iter().filter(|it| it.is_since_0_3()).find(is_named) {
+        Some(new) => Err(Error::unsupported(format!(
+            "the collation {} in a definition until the upgrade to 0.3 is finalized",
+            new.name()
+        ))),
+        None => Ok(()),
     }
 }

@@ -55,7 +55,9 @@ pub fn charsets() -> Vec<Row> {
     let row = |it: &Charset| {
         row![it.name(), it.default_collation().name(), it.name(), u64::from(it.max_bytes())]
     };
-    Charset::ALL.iter().map(row).collect()
+    let mut all = Charset::ALL.to_vec();
+    all.sort_by_key(|it| it.name());
+    all.iter().map(row).collect()
 }
 
 pub fn collations() -> Vec<Row> {

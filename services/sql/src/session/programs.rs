@@ -272,5 +272,5 @@ impl Drop for Entered<'_> {
 
 fn dialect(program: &Arc<StoredProgram>) -> Dialect {
     let (mode, client, collation) = (program.sql_mode(), program.client, program.collation);
-    Dialect { mode, client, collation, lacks_collation: false }
+    Dialect { mode, client, collation }
 }

@@ -17,35 +17,24 @@ use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value};
 struct Values {
     users: Vec<(String, (Value, Type))>,
     system: Vec<(Scope, &'static str, Value)>,
-    /// Whether the connection gets back a collation that stands in for another.
-    is_restored: bool,
 }
 
 pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<()> {
     session.transactions.begin_parts();
     let values = compute(session, cx, all).await;
-    let Values { users, system, is_restored } = session.transactions.end_parts(values).await?;
+    let Values { users, system } = session.transactions.end_parts(values).await?;
     session.plan_epoch += 1;
     session.user_variables.extend(users);
-    apply(session, system).await?;
-    session.variables.lacks_collation |= is_restored;
-    Ok(())
+    apply(session, system).await
 }
 
 async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<Values> {
     let (mut users, mut system) = (Vec::new(), Vec::new());
-    // A dump saves the connection's collation in a variable, and puts it back at its end.
-    let mut is_restored = false;
     for assignment in all {
         let mut set = |name, value: &str| system.push((Scope::Session, name, Value::from(value)));
         match assignment {
             Assignment::User(name, text) => {
                 let (value, ty) = query::evaluate(session, cx, text).await?;
-                let variables = &mut session.variables;
-                if value.as_str() == Some(variables.collation.name()) {
-                    variables.saved_stand_in =
-                        variables.lacks_collation.then_some(variables.collation);
-                }
                 let before = session.user_variables.get(name).map(|(_, ty)| ty);
                 users.push((name.clone(), sql_query::variable_content(value, &ty, before, cx)?));
             }
@@ -86,18 +75,11 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                     let message = "max_join_size has no effect; use max_execution_time instead";
                     cx.record(Level::Warning, Error::new(1235, message));
                 }
-                is_restored |= definition.name == "collation_connection"
-                    && *scope == Scope::Session
-                    && matches!(source, Source::Expression(_))
-                    && session
-                        .variables
-                        .saved_stand_in
-                        .is_some_and(|it| value.as_str() == Some(it.name()));
                 system.push((*scope, definition.name, value));
             }
         }
     }
-    Ok(Values { users, system, is_restored })
+    Ok(Values { users, system })
 }
 
 /// `optimizer_switch` keeps the flags that an assignment does not name. As in MySQL, they are those

@@ -35,10 +35,6 @@ pub struct Variables {
     pub logs_statements: bool,
     pub mode: SqlMode,
     pub collation: Collation,
-    /// See [`Context::lacks_collation`]. It ends when the client sets another.
-    pub lacks_collation: bool,
-    /// The collation, if it only stood in for a missing one when a user variable last got its name.
-    pub saved_stand_in: Option<Collation>,
     /// A collation of the client's character set.
     client: Collation,
     pub settings: Settings,
@@ -64,7 +60,6 @@ pub struct Dialect {
     pub mode: SqlMode,
     pub client: Collation,
     pub collation: Collation,
-    pub lacks_collation: bool,
 }
 
 impl Variables {
@@ -152,8 +147,8 @@ impl Variables {
     }
 
     pub fn dialect(&self) -> Dialect {
-        let Variables { mode, client, collation, lacks_collation, .. } = *self;
-        Dialect { mode, client: client.charset().default_collation(), collation, lacks_collation }
+        let Variables { mode, client, collation, .. } = *self;
+        Dialect { mode, client: client.charset().default_collation(), collation }
     }
 
     /// Takes other settings, and returns those that it had.
@@ -167,7 +162,6 @@ impl Variables {
                 ("collation_connection", new.collation.name().into()),
             ]);
             (self.mode, self.client, self.collation) = (new.mode, new.client, new.collation);
-            self.lacks_collation = new.lacks_collation;
         }
         old
     }

@@ -10,9 +10,9 @@ use crate::engine::Engine;
 use crate::session::Session;
 use crate::users::Account;
 use kit::quota::{Exceeded, Limit};
-use kit::{Caller, Connection, Credentials, Denied};
+use kit::{Caller, ClusterVersion, Connection, Credentials, Denied};
 use ring::rand::{SecureRandom, SystemRandom};
-use sql_types::{Collation, Error, Result};
+use sql_types::{Charset, Collation, Error, Result};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -165,29 +165,41 @@ pub fn bad_handshake() -> Error {
     Error::new(1043, "Bad handshake")
 }
 
-/// The collation that a handshake asks for, or else one of its character set that stands in for it.
-/// As in MySQL, a number that names none gives the default.
-fn client_collation(id: u16) -> Result<(Collation, bool)> {
-    if let Some(collation) = Collation::from_id(id) {
-        return Ok((collation, false));
-    }
-    match id {
-        5 | 15 | 31 | 49 | 94 => Ok((Collation::Latin1SwedishCi, true)),
-        76 | 193..=215 | 223 => Ok((Collation::Utf8mb3UnicodeCi, true)),
-        225..=247 => Ok((Collation::Utf8mb4UnicodeCi, true)),
-        1..=16 | 18..=99 | 101..=124 | 128..=151 | 159..=183 | 248..=250 => {
+/// The collation that a handshake asks for, or else the default of its character set. As in MySQL, a
+/// number that names none gives the server's default.
+fn client_collation(id: u16) -> Result<Collation> {
+    let charset = match id {
+        _ if let Some(collation) = Collation::from_id(id) => return Ok(collation),
+        2 | 21 | 27 => Charset::Latin2,
+        14 | 23 | 52 => Charset::Cp1251,
+        29 => Charset::Cp1257,
+        34 | 44 | 99 => Charset::Cp1250,
+        1..=16 | 18..=99 | 101..=124 | 128..=151 | 159..=183 => {
             let advice = "connect with --default-character-set=utf8mb4";
-            Err(Error::new(1115, format!("Unknown character set: '#{id}'; {advice}")))
+            return Err(Error::new(1115, format!("Unknown character set: '#{id}'; {advice}")));
         }
-        _ => Ok((Collation::DEFAULT, false)),
+        _ => Charset::Utf8mb4,
+    };
+    Ok(charset.default_collation())
+}
+
+/// Definitions store the connection's collation, so during an upgrade a session gets the one that
+/// release 0.2 gave it.
+fn known_to_0_2(collation: Collation) -> Collation {
+    match collation.charset() {
+        _ if !collation.is_since_0_3() => collation,
+        Charset::Latin1 => Collation::Latin1SwedishCi,
+        Charset::Utf8mb3 => Collation::Utf8mb3UnicodeCi,
+        Charset::Utf8mb4 => Collation::Utf8mb4UnicodeCi,
+        _ => collation,
     }
 }
 
 #[cfg(test)]
 #[test]
-fn a_missing_character_set_is_refused_and_a_missing_collation_has_a_stand_in() {
-    let (big5, cp1251_bin, latin1_german1_ci) = (1, 50, 5);
-    assert_eq!([big5, cp1251_bin].map(|id| client_collation(id).unwrap_err().code), [1115; 2]);
-    assert_eq!(client_collation(latin1_german1_ci).unwrap(), (Collation::Latin1SwedishCi, true));
-    assert_eq!(client_collation(0).unwrap(), (Collation::DEFAULT, false));
+fn only_a_missing_character_set_is_refused() {
+    let (utf16, cp1251_ukrainian_ci) = (54, 23);
+    assert_eq!(client_collation(utf16).unwrap_err().code, 1115);
+    assert_eq!(client_collation(cp1251_ukrainian_ci), Ok(Collation::Cp1251GeneralCi));
+    assert_eq!(client_collation(0), Ok(Collation::DEFAULT));
 }

@@ -68,7 +68,8 @@ fn put_error_with(out: &mut Vec<u8>, error: &Error, sqlstate: &str, charset: Cha
     out.push(b'#');
     out.extend(sqlstate.bytes());
     let message = &error.message.as_bytes()[..error.message.floor_char_boundary(MESSAGE_MAX)];
-    let message = if charset.hides_ascii() { charset.encode(message) } else { message.into() };
+    let is_recoded = charset.is_recoded() && charset != Charset::Latin1;
+    let message = if is_recoded { charset.encode(message) } else { message.into() };
     out.extend(&message[..message.len().min(MESSAGE_MAX)]);
 }
 

@@ -138,6 +138,46 @@ fn characters_weigh_what_they_weigh_in_mysql() {
     });
 }
 
+/// The question is a collation. The answer has the CRC-32 of the weights of the samples that its
+/// character set holds, and that of their ranks.
+#[test]
+#[ignore = "deep tier"]
+fn deep_languages_sort_as_in_mysql() {
+    let points = (0x20..0x530).chain(0x1E00..0x1F00).chain(0x3000..0x3100);
+    let points = points.chain((0x531..0xD800).step_by(97)).filter_map(char::from_u32);
+    let letters = Vec::from_iter(
+        "aAaAcCčćhHlLdDzZžsSyYgGnNjJtiIıİeoOåÅäöüñßæøąłёиЙя \u{30a}かカｶーゝヾ漢".chars(),
+    );
+    let (mut samples, mut state) = (Vec::from_iter(points.map(String::from)), 1_usize);
+    samples.extend((0..3000).map(|length| {
+        String::from_iter((0..1 + length % 4 + length % 100 / 99 * 150).map(|_| {
+            state = state * 48271 % 0x7FFF_FFFF;
+            letters[state % if length % 2 == 1 { letters.len() } else { 26 }]
+        }))
+    }));
+    check("languages", |name| {
+        let collation = Collation::from_name(name)?;
+        let held =
+            samples.iter().filter(|text| text.chars().all(|it| collation.charset().contains(it)));
+        let keyed = Vec::from_iter(held.map(|text| {
+            let mut key = Vec::new();
+            collation.sort_key(text.as_bytes(), &mut key);
+            (key, text.as_bytes())
+        }));
+        let mut sorted = keyed.clone();
+        sorted.sort();
+        for [a, b] in sorted.array_windows() {
+            assert_eq!(collation.compare(a.1, b.1), a.0.cmp(&b.0), "{name}: {a:?}, {b:?}");
+        }
+        let [mut weights, mut ranks] = [(); 2].map(|()| crc32fast::Hasher::new());
+        for (key, text) in &keyed {
+            weights.update(&[&collation.weight_string(text)[..], b","].concat());
+            ranks.update(format!("{},", 1 + sorted.partition_point(|it| it.0 < *key)).as_bytes());
+        }
+        Ok(format!("{} {}", weights.finalize(), ranks.finalize()))
+    });
+}
+
 /// The question is a collation and a number of code points, and the answer is the CRC-32 of their
 /// upper and lower case.
 #[test]
