@@ -29,8 +29,13 @@ fn pymysql_and_the_shell_connect_query_and_obey_privileges() {
 }
 
 #[test]
+fn statements_are_refused_for_a_mysql_replica_only_once_there_is_one() {
+    succeed(&mut SqlServers::start(2).pytest("test_followed.py"));
+}
+
+#[test]
 fn some_scripts_get_the_recorded_answers_of_mysql() {
-    let [first, rest @ ..] = ["values", "functions", "transactions"]
+    let [first, rest @ ..] = ["values", "functions", "transactions", "languages", "migrations"]
         .map(|name| format!("test_server.py::test_a_script_is_answered_as_by_mysql[{name}]"));
     succeed(SqlServers::start(1).pytest(&first).args(rest));
 }
@@ -216,6 +221,18 @@ fn deep_typeorm_migrates_and_queries() {
 fn deep_wordpress_installs_and_publishes() {
     let folder = debian::unpacked("wordpress", &["wordpress", "wordpress-theme-twentytwentythree"]);
     succeed(SqlServers::start(1).pytest("test_wordpress.py").env("UNDERPIN_WORDPRESS", folder));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_airflow_runs_all_its_migrations_and_a_dag() {
+    let folder = place::target().join("deep-airflow");
+    if !folder.join("bin/airflow").exists() {
+        succeed(Command::new(place::python()).args(["-m", "venv"]).arg(&folder));
+        let packages = ["apache-airflow-core==3.4.1", "aiomysql", "mysqlclient==2.3.2"];
+        succeed(Command::new(folder.join("bin/pip")).arg("install").args(packages));
+    }
+    succeed(SqlServers::start(1).pytest("test_airflow.py").env("UNDERPIN_AIRFLOW", folder));
 }
 
 /// It needs Debian's package sysbench.
