@@ -100,17 +100,6 @@ def test_quick_records_of_a_compacted_topic_cannot_be_deleted():
     assert values(read_all(orders)) == [b"a"]
 
 
-def test_quick_a_refused_batch_names_its_record():
-    orders, reports = topic(cleanup_policy="compact"), []
-    producer = ck.Producer(settings(linger_ms=60_000))
-    producer.list_topics(orders)
-    for key in [b"a", None, b"c"]:
-        producer.produce(orders, b"v", key, 0, on_delivery=lambda error, _: reports.append(error))
-    assert producer.flush(DEADLINE) == 0
-    is_blamed = [error.code() == ck.KafkaError.INVALID_RECORD for error in reports]
-    assert is_blamed == [False, True, False], reports
-
-
 def test_quick_timestamps_outside_the_limits_are_refused():
     hour, now, producer = 3_600_000, int(time.time() * 1000), ck.Producer(settings())
     for config, allowed in [

@@ -183,7 +183,7 @@ def administration():
     refused(40408, client().get_compatibility, subject)
     refused(42203, client().set_compatibility, subject, "SOME")
     client().set_compatibility(subject, "FORWARD")
-    assert client().set_config(subject, ServerConfig()).compatibility is None
+    assert client().set_config(subject, ServerConfig()) == {}
     assert client(1).get_compatibility(subject) == "FORWARD"
     assert client(2).get_compatibility() == "BACKWARD"
     client().register_schema(subject, second)

@@ -46,7 +46,11 @@ def test_a_scheduler_runs_a_dag_after_all_migrations(db, database, tmp_path):
     }
     migrate = ["airflow", "db", "migrate", "--use-migration-files"]
     subprocess.run(migrate, env=environment, check=True)
-    commands = [f"api-server -H 127.0.0.1 -p {port}", "dag-processor", "scheduler --skip-serve-logs"]
+    commands = [
+        f"api-server -H 127.0.0.1 -p {port}",
+        "dag-processor",
+        "scheduler --skip-serve-logs",
+    ]
     servers = []
     try:
         for command in commands:

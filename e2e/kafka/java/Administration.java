@@ -37,6 +37,22 @@ class Administration extends Support {
         set(topic, "max.message.bytes", "10485760");
     }
 
+    static void testARefusedBatchNamesItsRecord() throws Exception {
+        String topic = topic(1);
+        set(new ConfigResource(ConfigResource.Type.TOPIC, topic), "cleanup.policy", "compact");
+        try (var producer = producer("linger.ms", "60000")) {
+            var innocent = producer.send(new ProducerRecord<>(topic, "key", "a"));
+            var keyless = producer.send(new ProducerRecord<>(topic, null, "b"));
+            producer.flush();
+            fails(InvalidRecordException.class, keyless::get);
+            try {
+                same("a refusal", innocent.get());
+            } catch (java.util.concurrent.ExecutionException refusal) {
+                same(KafkaException.class, refusal.getCause().getClass());
+            }
+        }
+    }
+
     static void testABrokerReportsItsSettingsAndFeatures() throws Exception {
         String id = ADMIN.describeCluster().controller().get().idString();
         var broker = new ConfigResource(ConfigResource.Type.BROKER, id);

@@ -1,4 +1,4 @@
-"""Writes the tables of the character sets that have codes of their own. See README.md for the format.
+"""Writes the tables of the character sets with codes of their own. See README.md for the format.
 
 Usage: generate_coded.py PORT_OF_A_LOCAL_MYSQL
 """

@@ -40,7 +40,7 @@ PAIRS = [
     *itertools.product(KANA, "ーゝゞヽヾｰ"),
     *itertools.product("иИ", MARKS),
 ]
-LONGER = [*itertools.product("cCdDgGlLnNsStTzZ", "cCdDgGlLnNsStTzZ", "sSyYzZ")]
+LONGER: list[tuple[str, ...]] = [*itertools.product("cCdDgGlLnNsStTzZ", "cCdDgGlLnNsStTzZ", "sSyYzZ")]
 LONGER += itertools.product("dD", "dD", "zZ", "sS")
 
 Levels = list[bytes]
