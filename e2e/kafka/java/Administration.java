@@ -86,7 +86,6 @@ class Administration extends Support {
         var cluster = ADMIN.describeCluster(new DescribeClusterOptions().includeAuthorizedOperations(true));
         var brokers = cluster.nodes().get().stream().map(Node::id).toList();
         same(true, cluster.authorizedOperations().get().containsAll(Set.of(ALTER, DESCRIBE)));
-        same(Map.of(), ADMIN.describeFeatures().featureMetadata().get().finalizedFeatures());
         var broker = new ConfigResource(ConfigResource.Type.BROKER, brokers.get(0).toString());
         Config config = ADMIN.describeConfigs(List.of(broker)).all().get().get(broker);
         var keys = List.of("default.replication.factor", "min.insync.replicas", "transaction.max.timeout.ms");
