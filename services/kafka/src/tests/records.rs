@@ -90,7 +90,8 @@ async fn a_consumer_that_is_behind_gets_every_batch_whole_and_with_its_offset() 
             let length = [10, 5_000, 60_000, 200_000][random.below(4) as usize];
             let sent = batch(&(offset % 10).to_string().repeat(length));
             client.call::<ProduceResponse>(Api::Produce, 9, produce(partition, sent.bytes())).await;
-            expected.push([&offset.to_be_bytes(), &sent.bytes()[8..]].concat());
+            let (length, epoch, rest) = (&sent.bytes()[8..12], [0; 4], &sent.bytes()[16..]);
+            expected.push([&offset.to_be_bytes(), length, &epoch, rest].concat());
         }
     }
     let mut offsets = [0; 4];
