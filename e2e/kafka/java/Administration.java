@@ -34,7 +34,34 @@ class Administration extends Support {
         set(topic, "cleanup.policy", "");
         set(topic, "max.compaction.lag.ms", "10");
         fails(InvalidConfigurationException.class, () -> set(topic, "min.compaction.lag.ms", "11"));
-        fails(InvalidConfigurationException.class, () -> set(topic, "max.message.bytes", "10485760"));
+        set(topic, "max.message.bytes", "10485760");
+    }
+
+    static void testARefusedBatchNamesItsRecord() throws Exception {
+        String topic = topic(1);
+        set(new ConfigResource(ConfigResource.Type.TOPIC, topic), "cleanup.policy", "compact");
+        try (var producer = producer("linger.ms", "60000")) {
+            var innocent = producer.send(new ProducerRecord<>(topic, "key", "a"));
+            var keyless = producer.send(new ProducerRecord<>(topic, null, "b"));
+            producer.flush();
+            fails(InvalidRecordException.class, keyless::get);
+            try {
+                same("a refusal", innocent.get());
+            } catch (java.util.concurrent.ExecutionException refusal) {
+                same(KafkaException.class, refusal.getCause().getClass());
+            }
+        }
+    }
+
+    static void testABrokerReportsItsSettingsAndFeatures() throws Exception {
+        String id = ADMIN.describeCluster().controller().get().idString();
+        var broker = new ConfigResource(ConfigResource.Type.BROKER, id);
+        Config config = ADMIN.describeConfigs(List.of(broker)).all().get().get(broker);
+        same(id, config.get("broker.id").value());
+        same("168", config.get("log.retention.hours").value());
+        FeatureMetadata features = ADMIN.describeFeatures().featureMetadata().get();
+        same((short) 1, features.finalizedFeatures().get("group.version").maxVersionLevel());
+        same(features.finalizedFeatures().keySet(), features.supportedFeatures().keySet());
     }
 
     static void testTopicsAreCreatedGrownTrimmedAndDeleted() throws Exception {
@@ -59,7 +86,6 @@ class Administration extends Support {
         var cluster = ADMIN.describeCluster(new DescribeClusterOptions().includeAuthorizedOperations(true));
         var brokers = cluster.nodes().get().stream().map(Node::id).toList();
         same(true, cluster.authorizedOperations().get().containsAll(Set.of(ALTER, DESCRIBE)));
-        same(Map.of(), ADMIN.describeFeatures().featureMetadata().get().finalizedFeatures());
         var broker = new ConfigResource(ConfigResource.Type.BROKER, brokers.get(0).toString());
         Config config = ADMIN.describeConfigs(List.of(broker)).all().get().get(broker);
         var keys = List.of("default.replication.factor", "min.insync.replicas", "transaction.max.timeout.ms");

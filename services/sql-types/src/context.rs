@@ -1,7 +1,9 @@
 //! What evaluation needs to know of the session, and where its warnings go.
 
 use crate::work::{self, LARGE_BYTES};
-use crate::{Collation, DateTime, Error, Json, Level, Result, SqlMode, TimeZone, Value, Warning};
+use crate::{
+    BlockMode, Collation, DateTime, Error, Json, Level, Result, SqlMode, TimeZone, Value, Warning,
+};
 use base::random::Random;
 use resources::memory::{self, Charge};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -23,8 +25,6 @@ pub struct Context {
     pub clock: Option<fn() -> i64>,
     /// `collation_connection`.
     pub collation: Collation,
-    /// Whether that only stands in for a missing collation that the client has asked for.
-    pub lacks_collation: bool,
     /// Whether warnings are errors: true for writes in strict mode without IGNORE.
     pub strict: bool,
     /// The server whose statement event a replica runs. Computing with a day that does not exist is
@@ -36,6 +36,8 @@ pub struct Context {
     pub group_concat_max_len: usize,
     /// How many digits a division adds to the scale.
     pub div_precision_increment: u8,
+    /// `block_encryption_mode`. A function keeps the one under which it was resolved.
+    pub block_mode: BlockMode,
     state: Mutex<State>,
 }
 
@@ -68,12 +70,12 @@ impl Context {
             now_micros,
             clock: None,
             collation: Collation::DEFAULT,
-            lacks_collation: false,
             strict: false,
             replicates: None,
             max_allowed_packet: 64 << 20,
             group_concat_max_len: 1024,
             div_precision_increment: 4,
+            block_mode: BlockMode::default(),
             state: Mutex::new(State {
                 warnings: Vec::new(),
                 warning_count: 0,
@@ -195,32 +197,30 @@ impl Serialize for Context {
             now_micros,
             clock: _,
             collation,
-            lacks_collation,
             strict,
             replicates,
             max_allowed_packet,
             group_concat_max_len,
             div_precision_increment,
+            block_mode: _,
             state: _,
         } = self;
         let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);
         let checks = (strict, replicates);
-        (mode.0, zone.to_string(), now_micros, collation, lacks_collation, checks, limits)
-            .serialize(serializer)
+        (mode.0, zone.to_string(), now_micros, collation, checks, limits).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Context {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Context, D::Error> {
-        let (mode, zone, now_micros, collation, lacks_collation, checks, limits) =
-            <(u64, String, _, _, _, _, _)>::deserialize(deserializer)?;
+        let (mode, zone, now_micros, collation, checks, limits) =
+            <(u64, String, _, _, _, _)>::deserialize(deserializer)?;
         let (max_allowed_packet, group_concat_max_len, div_precision_increment) = limits;
         let (strict, replicates) = checks;
         Ok(Context {
             mode: SqlMode(mode),
             zone: TimeZone::parse(&zone).map_err(serde::de::Error::custom)?,
             collation,
-            lacks_collation,
             strict,
             replicates,
             max_allowed_packet,

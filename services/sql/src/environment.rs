@@ -25,6 +25,7 @@ impl sql_query::Session for Session {
     fn settings(&self) -> Settings {
         let mut settings = self.variables.settings.clone();
         settings.report_changes = binlog::records_rows(self);
+        settings.is_autocommit = self.transactions.enclosing().is_none();
         // `sql_select_limit` does not hold within a CALL. In MySQL, it does limit the cursors of a
         // function or a trigger that runs outside of one.
         if self.programs.is_in_procedure() {
@@ -227,7 +228,10 @@ impl sql_query::Session for Session {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<()> {
-        before.map_or(Ok(()), |row| binlog::cascades::check(&self.catalog, table, row))?;
+        binlog::followers::protect(self, || {
+            let mut rows = before.into_iter().chain(after);
+            rows.try_for_each(|row| binlog::cascades::check(&self.catalog, table, row))
+        })?;
         binlog::for_changefeeds(self, transaction, table, (before, after))?;
         let Some(update) = before.zip(after) else { return Ok(()) };
         binlog::assertion::record_cascade(self, transaction, table, update)

@@ -432,8 +432,8 @@ impl<'a> Applier<'a> {
                         self.tables.insert(name.clone(), table.map_err(|it| within(name, it))?);
                     }
                     let table = Arc::clone(&self.tables[name]);
-                    let (lacks_transactions, may_replace) =
-                        (rows.lacks_transactions, rows.may_replace);
+                    let (lacks_transactions, may_replace, is_from_cluster) =
+                        (rows.lacks_transactions, rows.may_replace, rows.is_from_cluster);
                     let is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                     let may_be_buffered = is_mariadb && !foreign_key_checks && !rows.unique_checks;
                     let place = (relayed, segment);
@@ -457,6 +457,7 @@ impl<'a> Applier<'a> {
                         lacks_transactions,
                         may_be_buffered,
                         is_mariadb,
+                        is_from_cluster,
                     })
                 }
                 Action::Statement(statement) => {

@@ -92,6 +92,8 @@ pub struct Changes {
     pub may_be_buffered: bool,
     /// Whether MariaDB has logged them.
     pub is_mariadb: bool,
+    /// Whether another cluster has logged them.
+    pub is_from_cluster: bool,
 }
 
 /// The step of the applier's position that goes with one statement.
