@@ -8,7 +8,7 @@ use std::time::Instant;
 
 /// The first thing that the gate says.
 const USUAL_TIME: &str =
-    "On two cores, the gate takes about 35 minutes in a new clone, 13 of them for the tests.";
+    "On two cores, the gate takes 20 to 35 minutes in a new clone, depending on the processor.";
 
 /// Programs that steps run.
 const PROGRAMS: [&str; 2] = ["underpin", "underpin-campaign"];
