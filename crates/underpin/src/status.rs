@@ -249,7 +249,7 @@ mod tests {
         let status = json!({
             "cluster": "000102030405060708090a0b0c0d0e0f", "node": 1, "incarnation": "00000000000000aa",
             "version": "0.1.0", "uptime_ms": 61_000, "disk_full": false, "requests_waiting": 0,
-            "memory_bytes": 3 << 20,
+            "memory_bytes": 3 << 20, "problems": [],
             "nodes": [
                 { "node": 1, "incarnation": "00000000000000aa", "address": "127.0.0.1:7400",
                   "client_address": "127.0.0.1:6379", "live": true, "clock_offset_ms": null },
