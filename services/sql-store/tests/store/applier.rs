@@ -164,7 +164,8 @@ fn a_shard_that_is_down_holds_back_only_its_own_writers() {
 
 #[test]
 fn the_late_write_of_a_replaced_applier_brings_no_key_back() {
-    for splits in [vec![], vec![b("dj")]] {
+    // After the last split, the successor has no key for the shard that keeps the old fence.
+    for splits in [vec![], vec![b("dj")], vec![b("de")]] {
         run(async move {
             let cluster = Cluster::start(false).await;
             let [first, writer, _] = &cluster.stores;
