@@ -40,7 +40,8 @@ PAIRS = [
     *itertools.product(KANA, "ーゝゞヽヾｰ"),
     *itertools.product("иИ", MARKS),
 ]
-LONGER: list[tuple[str, ...]] = [*itertools.product("cCdDgGlLnNsStTzZ", "cCdDgGlLnNsStTzZ", "sSyYzZ")]
+FIRST = "cCdDgGlLnNsStTzZ"
+LONGER: list[tuple[str, ...]] = [*itertools.product(FIRST, FIRST, "sSyYzZ")]
 LONGER += itertools.product("dD", "dD", "zZ", "sS")
 
 Levels = list[bytes]

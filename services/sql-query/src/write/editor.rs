@@ -251,9 +251,7 @@ impl<'w> Editor<'w> {
                 read.extend(checked.filter(|entry| entry.unique).map(|entry| entry.key.clone()));
             }
         }
-        if read.is_empty()
-            && changes.iter().all(|it| it.log_keys(target).into_iter().next().is_none())
-        {
+        if read.is_empty() && changes.iter().all(|it| it.log_keys(target).next().is_none()) {
             let wait = Wait::For(run.settings.lock_wait);
             return run.transaction.lock_for_write(&locked, wait).await.map_err(store_error);
         }
