@@ -149,9 +149,7 @@ sql-orders runs five kinds of transaction, and fails if a consistency condition 
 sql-large runs each statement on fresh servers, and checks its result.
 
   --only LIST         of load, insert, index, update, correlated        [all]
-  --rows N            of load, insert and index                         [240000]
-  --update-rows N     of update                                         [1000000]
-  --correlated-rows LIST                                                [5000,10000,20000]
+  --rows LIST         the sizes of each statement                       [20000,1000000]
   --seconds N         for which small commits run before the update     [5]
   --rounds N          runs, each with its own lines                     [1]
   --name, --out       as above                                          [sql-large]

@@ -76,12 +76,8 @@ pub struct Large {
     pub timed: Timed,
     /// The statements that are measured.
     pub only: Vec<Kind>,
-    /// The rows that are loaded, copied and indexed.
-    pub rows: usize,
-    /// The rows of the plain UPDATE.
-    pub update_rows: usize,
-    /// The rows of each correlated UPDATE.
-    pub correlated_rows: Vec<usize>,
+    /// The numbers of rows that each is run on.
+    pub rows: Vec<usize>,
 }
 
 impl Large {
@@ -90,17 +86,13 @@ impl Large {
         let mut found = Large {
             timed: Timed::new("sql-large", 5, 1),
             only: Kind::ALL.into(),
-            rows: 240_000,
-            update_rows: 1_000_000,
-            correlated_rows: vec![5_000, 10_000, 20_000],
+            rows: vec![20_000, 1_000_000],
         };
         let kind = |name: &str| Kind::ALL.into_iter().find(|kind| kind.name() == name);
         for (flag, value) in pairs(words)? {
             match flag {
                 "--only" => found.only = list(flag, value, kind)?,
-                "--rows" => found.rows = number(flag, value)?,
-                "--update-rows" => found.update_rows = number(flag, value)?,
-                "--correlated-rows" => found.correlated_rows = numbers(flag, value)?,
+                "--rows" => found.rows = numbers(flag, value)?,
                 _ => found.timed.take(flag, value)?,
             }
         }

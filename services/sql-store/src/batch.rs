@@ -1,7 +1,9 @@
 //! One write of the bucket in the making: versions, the ones that they replace, and records.
 
 use crate::lanes::{self, Summary};
-use crate::layout::{self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, KeyWrite, Version};
+use crate::layout::{
+    self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, KeyWrite, Undo, Version,
+};
 use crate::message::CommitRequest;
 use crate::{Committed, KeyRange, Options, Snapshot, queue};
 use bytes::Bytes;
@@ -82,7 +84,8 @@ impl Batch {
             return Ok(stored);
         }
         let (data_key, has_previous) = (layout::data_key(key), stored.is_some());
-        let version = Version { timestamp, has_previous, value: value.clone() }.encode();
+        let undo = if has_previous { Undo::Key } else { Undo::None };
+        let version = Version { timestamp, undo, value: value.clone() }.encode();
         self.created.extend((!has_previous).then(|| data_key.clone()));
         self.writes.push((data_key, Some(version.clone())));
         if has_previous {

@@ -13,8 +13,6 @@ use crate::previous::Previous;
 use crate::route::Route;
 use crate::snapshots::{self, Snapshots};
 use crate::spill::Directory;
-use crate::spill::locks::SpilledLocks;
-use crate::steps::Steps;
 use crate::tail::Tail;
 use crate::{Error, Options, Result, Snapshot, locked};
 use handle::db::Database;
@@ -42,7 +40,6 @@ pub struct Client {
     pub snapshots: Snapshots,
     pub fragments: Fragments,
     pub tail: Mutex<Tail>,
-    pub steps: Steps,
     pub previous: Previous,
     pub directory: Option<Arc<Directory>>,
     pub on_deadlock: std::sync::OnceLock<crate::store::DeadlockHook>,
@@ -109,7 +106,6 @@ impl Client {
             fragments: Fragments::new(metrics),
             on_deadlock: Default::default(),
             tail: Mutex::new(Tail::new(&options, metrics)),
-            steps: Steps::default(),
             previous: Previous::default(),
             directory: options.spill_directory.clone().map(|it| Directory::new(it, metrics).into()),
             db,
@@ -221,9 +217,8 @@ impl Client {
     }
 
     /// `None` if this process has no such holder, or has it no longer.
-    pub fn spilled_locks(&self, holder: HolderId) -> Option<Arc<SpilledLocks>> {
-        let holding = Arc::clone(self.state().holders.get(&holder.number)?);
-        locked(&holding).spilled.clone().filter(|_| holder.client == self.id)
+    pub fn holding(&self, holder: HolderId) -> Option<Arc<Mutex<Holding>>> {
+        self.state().holders.get(&holder.number).filter(|_| holder.client == self.id).cloned()
     }
 
     pub fn epoch(&self) -> u64 {

@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::holder::Holder;
 use crate::holding::Phase;
-use crate::layout::{HolderId, Reserved};
+use crate::layout::HolderId;
 use crate::message::{Reply, Request, Submission};
 use crate::{Committed, Error, Result, previous};
 use std::sync::Arc;
@@ -44,23 +44,10 @@ async fn deliver(client: &Arc<Client>, request: &Submission) -> Result<Reply> {
         };
         match reply {
             Ok(Reply::Waiting) => has_arrived = true,
-            Ok(Reply::Reserved(it)) => return Ok(Box::pin(write_reserved(client, it)).await),
             // The earlier call may have had an effect.
             Err(_) | Ok(Reply::Conflict) if has_arrived => return Ok(Reply::Interrupted),
             Ok(reply) if client.previous.note_answer(client, &reply) => {}
             reply => return reply,
-        }
-    }
-}
-
-async fn write_reserved(client: &Client, reserved: Reserved) -> Reply {
-    // The manager writes whatever an error leaves.
-    client.route.stop.or(client.steps.write(&client.db, &client.options, reserved)).await;
-    loop {
-        match client.call(Request::Publish(reserved.timestamp)).await {
-            Ok(Reply::Waiting) => {}
-            Ok(committed @ Reply::Committed(_)) => return committed,
-            _ => return Reply::Interrupted,
         }
     }
 }

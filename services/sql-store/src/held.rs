@@ -1,9 +1,9 @@
 //! The locks of one holder. Its node keeps them so that it need not ask again, and the manager so
 //! that it can release them.
 
-use crate::Mode;
 use crate::message::{Target, name_point};
 use crate::range_set::RangeSet;
+use crate::{Direction, Mode};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -86,12 +86,19 @@ impl Held {
         Some(mode)
     }
 
-    /// A lock on a single key or name that conflicts with a request.
-    pub fn conflicting_point(&self, target: &Target, wanted: Mode) -> Option<(Bytes, Mode)> {
+    /// The first lock on a single key or name that conflicts with a request.
+    pub fn conflicting_point(
+        &self,
+        target: &Target,
+        wanted: Mode,
+        direction: Direction,
+    ) -> Option<(Bytes, Mode)> {
         let points = self.points.range::<Bytes, _>(target.start()..);
-        let mut within = points.take_while(|(point, _)| target.reaches(point));
-        let (point, mode) = within.find(|(_, mode)| wanted.max(**mode) == Mode::Exclusive)?;
-        Some((point.clone(), *mode))
+        let within = points.take_while(|(point, _)| target.reaches(point));
+        let mut conflicts = within.filter(|(_, mode)| wanted.max(**mode) == Mode::Exclusive);
+        let first =
+            if direction == Direction::Forward { conflicts.next() } else { conflicts.last() };
+        first.map(|(point, mode)| (point.clone(), *mode))
     }
 
     pub fn ranges(&self, mode: Mode) -> &RangeSet {

@@ -2,14 +2,15 @@
 
 use crate::client::Client;
 use crate::held::Held;
-use crate::holding::{Holding, Phase};
-use crate::layout::HolderId;
+use crate::holding::{Holding, Lease, Phase};
+use crate::layout::{self, HolderId};
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
     Target,
 };
 use crate::spill::locks::SpilledLocks;
-use crate::{Error, Mode, Result, Snapshot, Wait, locked, snapshots};
+use crate::{Error, KeyRange, Mode, Result, Snapshot, Wait, locked, snapshots};
+use base::ClusterVersion;
 use bytes::Bytes;
 use handle::Pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -28,12 +29,16 @@ pub struct Holder {
     /// Whether the manager has dropped it already.
     ended: AtomicBool,
     keeps_locks_in_memory: AtomicBool,
+    /// The prefix of the keys that it is about to lock many of.
+    expected: Mutex<Option<Bytes>>,
 }
 
 pub struct Granted {
     /// The indexes of the targets that were left out, in ascending order.
     pub skipped: Vec<usize>,
     pub applied: Snapshot,
+    /// Whether a lease has granted them, so that `applied` is as old as that.
+    pub is_leased: bool,
 }
 
 /// Takes a request out of the manager's queue if its caller stops waiting.
@@ -43,8 +48,9 @@ impl Holder {
     pub fn new(client: &Arc<Client>, session: u64, label: u64) -> Holder {
         let holding = client.open_holder(session, label);
         let id = locked(&holding).claim.holder;
-        let (requests, ended, keeps_locks_in_memory) = Default::default();
-        Holder { client: Arc::clone(client), id, holding, requests, ended, keeps_locks_in_memory }
+        let (requests, ended, keeps_locks_in_memory, expected) = Default::default();
+        let client = Arc::clone(client);
+        Holder { client, id, holding, requests, ended, keeps_locks_in_memory, expected }
     }
 
     pub fn claim(&self) -> Claim {
@@ -59,6 +65,11 @@ impl Holder {
     pub fn keep_locks_in_memory(&self) -> bool {
         self.keeps_locks_in_memory.store(true, Relaxed);
         locked(&self.holding).spilled.is_none()
+    }
+
+    /// Has it ask for a [`Lease`] on the keys with a prefix, whenever it spills its locks.
+    pub fn expect_locks(&self, prefix: &[u8]) {
+        *locked(&self.expected) = Some(layout::data_key(prefix));
     }
 
     /// Those of some targets that it has not locked exclusively.
@@ -112,15 +123,20 @@ impl Holder {
             loop {
                 let piece = &targets[done..targets.len().min(done + TARGETS_IN_CALL)];
                 if self.with_held(|held| held.key_bytes > self.client.options.key_lock_bytes) {
-                    *number += 1;
-                    Box::pin(self.spill(*number)).await?;
+                    *number += 2;
+                    Box::pin(self.spill(*number - 1)).await?;
+                    Box::pin(self.lease(*number)).await?;
                 }
                 *number += 1;
-                let granted = self.request(*number, piece, mode, wait).await?;
+                let leased = locked(&self.holding).lock_leased(piece, mode);
+                let granted = match leased {
+                    Some(applied) => Granted { skipped: Vec::new(), applied, is_leased: true },
+                    None => self.request(*number, piece, mode, wait).await?,
+                };
                 skipped.extend(granted.skipped.iter().map(|index| done + index));
                 done += piece.len();
                 if done == targets.len() {
-                    return Ok(Granted { skipped, applied: granted.applied });
+                    return Ok(Granted { skipped, ..granted });
                 }
             }
         })
@@ -190,6 +206,38 @@ impl Holder {
         self.client.call(request).await.map(drop)
     }
 
+    /// Asks for a lease on the expected keys. All its locks on keys must be in files.
+    async fn lease(&self, number: u64) -> Result<()> {
+        let Some(prefix) = locked(&self.expected).clone() else { return Ok(()) };
+        let (range, mut spilled) = (KeyRange::of_prefix(&prefix), {
+            let mut holding = locked(&self.holding);
+            let is_leased = matches!(&holding.lease, Lease::Granted(it, _) if it.start == prefix);
+            let is_due = !is_leased && !holding.held.has_keys();
+            // A manager of 0.2 does not know the request.
+            let is_known = self.client.db.cluster_version() >= ClusterVersion::V0_3;
+            let Some(spilled) = holding.spilled.clone().filter(|_| is_due && is_known) else {
+                return Ok(());
+            };
+            holding.lease = Lease::Requested;
+            Arc::unwrap_or_clone(spilled)
+        });
+        spilled.outline.cover(&prefix);
+        spilled.outline.number = number;
+        let outline = spilled.outline.clone();
+        let request =
+            |claim| Request::Lease { claim, outline: outline.clone(), range: range.clone() };
+        self.ask(request, |reply, holding| {
+            if let Reply::Lock { outcome: LockOutcome::Granted { .. }, applied, .. } = reply
+                && let Lease::Requested = holding.lease
+            {
+                (holding.lease, holding.spilled) =
+                    (Lease::Granted(range.clone(), applied), Some(Arc::new(spilled)));
+            }
+            Ok(())
+        })
+        .await
+    }
+
     async fn request(
         &self,
         number: u64,
@@ -231,6 +279,7 @@ impl Holder {
                 (LockOutcome::Granted { skipped }, _) => Ok(Granted {
                     skipped: skipped.iter().map(|it| *it as usize).collect(),
                     applied,
+                    is_leased: false,
                 }),
                 (LockOutcome::Refused, Wait::For(_)) => Err(Error::LockTimeout),
                 (LockOutcome::Refused, _) => Err(Error::WouldWait),

@@ -1,13 +1,13 @@
 //! What a node knows about one of its holders, and reports to a new manager.
 
-use crate::Mode;
 use crate::held::Held;
-use crate::message::{Claim, DeferredLocks};
+use crate::message::{Claim, DeferredLocks, Target};
 use crate::nodes::Reported;
 use crate::spill::locks::SpilledLocks;
+use crate::{Direction, KeyRange, Mode, Snapshot, locked};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub struct Holding {
@@ -16,11 +16,24 @@ pub struct Holding {
     /// The manager may have dropped these locks since. Only its next answer shows that it has not.
     pub held: Held,
     pub spilled: Option<Arc<SpilledLocks>>,
+    pub lease: Lease,
     /// The counters that it has changed, each with the value that it left.
     pub counters: BTreeMap<Bytes, u64>,
     /// The locks that its first request takes.
     pub deferred: Option<DeferredLocks>,
     phase: Phase,
+}
+
+/// The right to lock keys in a range without the manager, because nobody else has a lock there. The
+/// range is part of the holder's outline, so the manager asks this node before it grants anything in
+/// it. That question ends the lease.
+#[derive(Default)]
+pub enum Lease {
+    #[default]
+    None,
+    Requested,
+    /// With what the manager had applied then.
+    Granted(KeyRange, Snapshot),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +51,8 @@ pub enum Phase {
 
 impl Holding {
     pub fn new(claim: Claim, created_at: Duration) -> Holding {
-        let (held, spilled, counters, deferred) = Default::default();
-        Holding { claim, created_at, held, spilled, counters, deferred, phase: Phase::Open }
+        let (held, spilled, lease, counters, deferred) = Default::default();
+        Holding { claim, created_at, held, spilled, lease, counters, deferred, phase: Phase::Open }
     }
 
     pub fn enter(&mut self, phase: Phase) {
@@ -50,10 +63,43 @@ impl Holding {
         };
     }
 
+    /// Takes locks if all are on keys that it has a lease for, and returns the snapshot of that.
+    pub fn lock_leased(&mut self, targets: &[Target], mode: Mode) -> Option<Snapshot> {
+        let Lease::Granted(range, applied) = &self.lease else { return None };
+        let is_leased = |target: &Target| target.point().is_some_and(|key| range.contains(key));
+        if targets.is_empty() || !targets.iter().all(is_leased) {
+            return None;
+        }
+        targets.iter().for_each(|target| _ = self.held.add(target.clone(), mode));
+        Some(*applied)
+    }
+
+    /// Answers the manager's question for the locks that it may not know, and that conflict with a
+    /// request of another session.
+    pub fn conflicts(
+        holding: &Mutex<Holding>,
+        targets: &[Target],
+        mode: Mode,
+        direction: Direction,
+    ) -> Option<Vec<(Bytes, Mode)>> {
+        let (mut found, spilled) = {
+            let mut holding = locked(holding);
+            holding.lease = Lease::None;
+            let held =
+                targets.iter().filter_map(|it| holding.held.conflicting_point(it, mode, direction));
+            (Vec::from_iter(held), holding.spilled.clone()?)
+        };
+        for target in targets {
+            found.extend(spilled.conflict(target, mode, direction).ok()?);
+        }
+        Some(found)
+    }
+
     /// Describes it for a new manager, and takes the size of that from `bytes_left`. Returns `None`
     /// if it cannot be reclaimed, which it never can again if it does not fit.
     pub fn report(&mut self, now: Duration, bytes_left: &mut usize) -> Option<Reported> {
         self.claim.ticket?;
+        self.lease = Lease::None;
         let (mut locks, mut bytes, mut commit_since) = (Vec::new(), 0, None);
         match self.phase {
             Phase::Unreclaimable => return None,

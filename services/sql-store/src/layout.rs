@@ -17,6 +17,7 @@
 //! | `s` holder, index | a chunk of a large transaction that is not applied yet, or its [`Progress`] |
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
+//! | `v` timestamp, last key, number | an [undo block](crate::undo) of a large transaction |
 //! | `w` lane, `e`, timestamp | the events of a batch |
 //! | `w` lane, `f`, timestamp | its redo record: the rows that the shards get later |
 //! | `w` lane, `g`, timestamp | its [`Traces`](crate::lanes::Traces), if a node of 0.2 wrote it |
@@ -44,6 +45,7 @@ pub const RUNS: u8 = b'i';
 pub const LANE: u8 = b'w';
 pub const BATCHES: u8 = b'g';
 pub const STAGED: u8 = b's';
+pub const UNDO_BLOCKS: u8 = b'v';
 pub const DESTROYED: u8 = b'x';
 /// Every reserved timestamp is a multiple of this, by which earlier versions know a provisional one.
 pub const RESERVED_STRIDE: u64 = 64;
@@ -63,12 +65,21 @@ pub struct HolderId {
     pub number: u64,
 }
 
-/// One version of a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Where the version lies that another has replaced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Undo {
+    /// There was none, or no snapshot needs it.
+    #[default]
+    None,
+    Key,
+    Block,
+}
+
+/// One version of a key. The default is a tombstone that every snapshot sees.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Version {
     pub timestamp: u64,
-    /// Whether an undo key has the version that it replaced.
-    pub has_previous: bool,
+    pub undo: Undo,
     /// `None` is a tombstone.
     pub value: Option<Bytes>,
 }
@@ -80,8 +91,8 @@ impl Version {
         let mut rest = encoded.strip_prefix(&[FORMAT])?;
         let timestamp = peek_varint(&mut rest)?;
         match rest {
-            [0 | 1, 0] => Some((timestamp, None)),
-            [0 | 1, 1, value @ ..] => {
+            [0..=2, 0] => Some((timestamp, None)),
+            [0..=2, 1, value @ ..] => {
                 let mut value = value;
                 let is_whole = peek_varint(&mut value)? == value.len() as u64;
                 is_whole.then(|| (timestamp, Some(encoded.len() - value.len())))
@@ -130,10 +141,11 @@ pub struct Reserved {
     pub time_ms: u64,
 }
 
-/// The first row of a [`Reserved`] transaction that is not written yet.
+/// The first chunk of a [`Reserved`] transaction that may not be written yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     pub chunk: u64,
+    /// Only 0.2 sets it.
     pub row: u64,
 }
 
@@ -307,7 +319,8 @@ macro_rules! fields {
 pub(crate) use fields;
 
 fields!(HolderId: client, number);
-fields!(Version: timestamp, has_previous, value);
+crate::message::variants!(Undo: 0 None, 1 Key, 2 Block);
+fields!(Version: timestamp, undo, value);
 fields!(Reserved: holder, timestamp, staged, changes_catalog, time_ms);
 fields!(Progress: chunk, row);
 fields!(Pending: holder, staged, next_chunk, time_ms, target);
@@ -421,6 +434,21 @@ pub async fn read<T: Field>(
     Ok(found.map(|found| T::decode(found.value)).transpose()?)
 }
 
+/// Sets keys in one write. It may happen more than once.
+pub async fn set_all(db: &handle::db::Database, writes: &[(Bytes, Bytes)]) -> crate::Result<()> {
+    let write = |txn: handle::db::Transaction| async move {
+        writes.iter().for_each(|(key, value)| txn.set(&BUCKET, key, value));
+        Ok::<(), handle::db::Error>(())
+    };
+    for _ in 0..3 {
+        match db.transact(write).await {
+            Err(handle::db::Error::Unknown(_)) => {}
+            result => return Ok(result?),
+        }
+    }
+    Ok(db.transact(write).await?)
+}
+
 /// Reads any number of keys, in as many requests as their values need.
 pub async fn read_many(
     db: &handle::db::Database,
@@ -444,7 +472,7 @@ mod tests {
 
     #[test]
     fn stored_records_keep_their_bytes() {
-        let version = Version { timestamp: 300, has_previous: true, value: Some("v".into()) };
+        let version = Version { timestamp: 300, undo: Undo::Key, value: Some("v".into()) };
         assert_eq!(version.encode(), b"\x01\xac\x02\x01\x01\x01v"[..]);
         assert_eq!(Version::peek(&version.encode()), Some((300, Some(6))));
         assert_eq!(Version::peek(&Version { value: None, ..version }.encode()), Some((300, None)));

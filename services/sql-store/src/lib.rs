@@ -85,12 +85,13 @@ mod signal;
 mod snapshots;
 mod spill;
 mod staging;
-mod steps;
 mod store;
+mod stored_rows;
 mod tail;
 mod timeouts;
 mod transaction;
 mod types;
+mod undo;
 mod versions;
 mod writers;
 

@@ -1,7 +1,7 @@
 //! The calls to the manager. A call on the manager's own node is never encoded.
 
 use crate::lanes::Summary;
-use crate::layout::{Decoded, Field, HolderId, KeyWrite, Reserved, Staged, fields};
+use crate::layout::{Decoded, Field, HolderId, KeyWrite, Staged, fields};
 use crate::listing::Listed;
 use crate::positions::Positions;
 use crate::previous::messages::{Admission, BatchRequest, Grant, Newest};
@@ -143,6 +143,8 @@ pub struct Submission {
     pub keys: KeyRange,
     /// Whether the shards must have its rows before it is answered.
     pub writes_through: bool,
+    /// The keys whose earlier versions nobody reads.
+    pub unread: Vec<KeyRange>,
 }
 
 /// A node that asks for what its [tail](crate::tail) lacks.
@@ -232,7 +234,6 @@ pub enum Request {
         name: Bytes,
         change: CounterChange,
     },
-    /// Answered with `Reserved` if the commit is staged.
     Submit(Box<Submission>),
     /// Makes sure that a commit can no longer happen, and tells whether it has. It was sent after
     /// the timestamp `since` was applied.
@@ -248,12 +249,17 @@ pub enum Request {
         backward: bool,
     },
     ListLocks,
-    /// The node has ended its steps for the transaction with this reserved timestamp.
-    Publish(u64),
     /// The holder's node has all its locks on keys in files, so the manager may drop them.
     Spill {
         claim: Claim,
         outline: Outline,
+    },
+    /// The same, if no other session has or awaits a lock in a range of the outline. Its node may
+    /// then lock keys in that range on its own. Answered like a lock.
+    Lease {
+        claim: Claim,
+        outline: Outline,
+        range: KeyRange,
     },
     // The rest is for clusters with nodes of 0.2.
     SnapshotWithKeys {
@@ -268,7 +274,7 @@ pub enum Request {
         version: Option<u64>,
     },
     Commit(CommitRequest),
-    /// The same as `Commit`, but it may be answered with `Reserved`.
+    /// The same as `Commit`.
     Reserve(CommitRequest),
 }
 
@@ -322,8 +328,6 @@ pub enum Reply {
         first: Option<(u64, KeyRange)>,
     },
     Locks(Listed),
-    /// The transaction has committed, and its node is to write its rows.
-    Reserved(Reserved),
     // The rest is for clusters with nodes of 0.2.
     /// The manager keeps a tail, which the request has not asked for.
     WrongVersion,
@@ -350,7 +354,7 @@ fields!(Claim: holder, session, label, ticket);
 fields!(LockRequest: claim, number, targets, mode, on_conflict, reads);
 fields!(CommitRequest: claim, requires, body, changes_catalog, destroys, branch);
 fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
-fields!(Submission: commit, locks, keys, writes_through);
+fields!(Submission: commit, locks, keys, writes_through, unread);
 fields!(NodeState: client, heartbeat, since);
 fields!(Reading: reader, locks, request);
 fields!(DeferredLocks: claim, targets, catalog_version);
@@ -368,15 +372,15 @@ variants!(Request:
     7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
     11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since },
     14 BeginBatch(request), 15 FinishBatch { epoch, timestamp, version }, 16 Reserve(request),
-    17 Publish(timestamp), 18 Spill { claim, outline }, 19 Snapshot(reader), 20 Reading(reading),
-    21 Submit(submission));
+    18 Spill { claim, outline }, 19 Snapshot(reader), 20 Reading(reading),
+    21 Submit(submission), 22 Lease { claim, outline, range });
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
     13 Published { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
     16 Locks(listed), 17 ChangesWithKeys { applied, written, prefixes },
-    18 Batch { admissions, grant }, 19 Outcomes(outcomes), 20 Fenced, 21 Reserved(reserved),
+    18 Batch { admissions, grant }, 19 Outcomes(outcomes), 20 Fenced,
     22 Updated { update, reply }, 23 Conflict, 24 WrongVersion);
 
 impl Request {

@@ -2,6 +2,7 @@
 
 use crate::branch::Locks;
 use crate::client::Client;
+use crate::holding::Holding;
 use crate::layout::{Decoded, Field, HolderId, fields};
 use crate::message::{Claim, Target, variants};
 use crate::spill::locks::Outline;
@@ -64,25 +65,14 @@ pub fn serve(client: &Arc<Client>) {
                 (Some(client), Ok(NodeRequest::Report { epoch })) => client.report(epoch).encode(),
                 (Some(client), Ok(NodeRequest::Conflicts { holder, targets, mode, backward })) => {
                     let direction = if backward { Direction::Backward } else { Direction::Forward };
-                    let locks = conflicts(&client, holder, &targets, mode, direction);
+                    let conflicts = |it: Arc<_>| Holding::conflicts(&it, &targets, mode, direction);
+                    let locks = client.holding(holder).and_then(conflicts);
                     locks.map(|locks| locks.encode()).unwrap_or_default()
                 }
                 _ => Bytes::new(),
             }
         }
     });
-}
-
-fn conflicts(
-    client: &Client,
-    holder: HolderId,
-    targets: &[Target],
-    mode: Mode,
-    direction: Direction,
-) -> Option<Vec<(Bytes, Mode)>> {
-    let spilled = client.spilled_locks(holder)?;
-    let found = targets.iter().filter_map(|it| spilled.conflict(it, mode, direction).transpose());
-    found.collect::<crate::Result<_>>().ok()
 }
 
 /// The answer of one node.

@@ -18,13 +18,13 @@ pub struct Options {
     /// How long a commit without an answer asks for its outcome, and how much longer than its locks
     /// the snapshots and outcomes of a silent node are kept. Default 2 minutes.
     pub resolve_timeout: Duration,
-    /// A transaction of more bytes is staged in the bucket in chunks of a quarter of this size,
-    /// and applied in steps. Default 512 KiB, which keeps calls and log entries short.
+    /// A transaction of more bytes is staged in the bucket in chunks of twice this size, and
+    /// applied in steps. Default 512 KiB, which keeps calls and log entries short.
     pub step_bytes: usize,
-    /// The most rows in such a step. Other writes to its shards wait for a step. Default 128.
+    /// The most rows in such a step. Other writes to its shard wait for a step. Default 8,192.
     pub step_rows: usize,
     /// Times the square of its chunks, this is how many batches can commit while a large transaction
-    /// is applied. Further ones wait for it. Default 256.
+    /// is applied. Further ones wait for it. Default 4,096.
     pub timestamps_ahead: u64,
     /// How long entries stay in the change feed. Default 7 days.
     pub feed_retention: Duration,
@@ -55,8 +55,8 @@ impl Default for Options {
             call_timeout: Duration::from_secs(30),
             resolve_timeout: Duration::from_secs(120),
             step_bytes: 512 << 10,
-            step_rows: 128,
-            timestamps_ahead: 256,
+            step_rows: 8_192,
+            timestamps_ahead: 4_096,
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,
             range_cache_bytes: 64 << 20,
@@ -73,6 +73,15 @@ impl Default for Options {
 impl Options {
     /// The lease of every server.
     pub(crate) const LEASE: Duration = Duration::from_secs(1);
+
+    /// The size of the keys and values in a staged chunk.
+    pub(crate) fn chunk_bytes(&self) -> usize {
+        2 * self.step_bytes
+    }
+
+    pub(crate) fn event_chunks_in_write(&self) -> u64 {
+        self.chunk_bytes().div_ceil(crate::feed::CHUNK_BYTES) as u64
+    }
 
     /// The time between heartbeats, and the longest that the manager keeps a call waiting.
     pub(crate) fn tick(&self) -> Duration {

@@ -3,7 +3,7 @@
 
 use crate::buffer::{fits, size};
 use crate::feed::CHUNK_BYTES;
-use crate::layout::{self, BUCKET, Field, HolderId, KeyWrite, Staged};
+use crate::layout::{self, Field, HolderId, KeyWrite, Staged};
 use crate::message::Body;
 use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result, queue};
 use bytes::{Bytes, BytesMut};
@@ -18,6 +18,8 @@ pub struct Stager<'a> {
     writes: Vec<KeyWrite>,
     write_bytes: usize,
     events: BytesMut,
+    /// Chunks that have no write yet.
+    chunks: Vec<(Bytes, Bytes)>,
     /// The first and the last key of its rows.
     bounds: Option<(Bytes, Bytes)>,
 }
@@ -25,8 +27,8 @@ pub struct Stager<'a> {
 impl<'a> Stager<'a> {
     /// The holder must exist at the manager before anything is added.
     pub fn new(db: &'a Database, options: &'a Options, holder: HolderId) -> Stager<'a> {
-        let (staged, writes, write_bytes, events, bounds) = Default::default();
-        Stager { db, options, holder, staged, writes, write_bytes, events, bounds }
+        let (staged, writes, write_bytes, events, chunks, bounds) = Default::default();
+        Stager { db, options, holder, staged, writes, write_bytes, events, chunks, bounds }
     }
 
     pub async fn add_writes(&mut self, mut writes: Vec<KeyWrite>) -> Result<()> {
@@ -36,7 +38,7 @@ impl<'a> Stager<'a> {
             self.bounds.get_or_insert((key.clone(), Bytes::new())).1 = key.clone();
         }
         self.writes.append(&mut writes);
-        if self.is_large() { Box::pin(self.stage_writes()).await } else { Ok(()) }
+        if self.is_large() { Box::pin(self.stage_writes(false)).await } else { Ok(()) }
     }
 
     pub async fn add_event(&mut self, event: &[u8]) -> Result<()> {
@@ -66,7 +68,8 @@ impl<'a> Stager<'a> {
 
     /// Stages it even if it is small.
     pub async fn into_staged(mut self) -> Result<Staged> {
-        self.stage_all_but(0).await.map(|()| self.staged)
+        self.stage_all_but(0).await?;
+        self.flush().await.map(|()| self.staged)
     }
 
     fn is_large(&self) -> bool {
@@ -74,17 +77,21 @@ impl<'a> Stager<'a> {
             || self.write_bytes + self.events.len() > self.options.step_bytes
     }
 
-    async fn stage_writes(&mut self) -> Result<()> {
-        let writes = std::mem::take(&mut self.writes);
-        let mut rest = &writes[..];
-        while !rest.is_empty() {
+    /// Unless they `are_all`, it keeps the writes that do not fill a chunk.
+    async fn stage_writes(&mut self, are_all: bool) -> Result<()> {
+        while !self.writes.is_empty() {
             let mut bytes = 0;
-            let fitting = rest.iter().take_while(|write| {
-                bytes += size(write);
-                bytes <= self.options.step_bytes / 4
+            let fitting = self.writes.iter().take_while(|(key, value)| {
+                bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+                bytes <= self.options.chunk_bytes()
             });
-            let chunk = rest.split_off(..fitting.count().max(1)).unwrap_or_default();
-            self.put(chunk.to_vec().encode()).await?;
+            let count = fitting.count();
+            if count == self.writes.len() && !are_all {
+                break;
+            }
+            let rest = self.writes.split_off(count.max(1));
+            let chunk = std::mem::replace(&mut self.writes, rest).encode();
+            self.put(chunk).await?;
             self.staged.write_chunks += 1;
         }
         Ok(())
@@ -92,7 +99,7 @@ impl<'a> Stager<'a> {
 
     /// Leaves at most so many bytes of events. Every chunk of them but the last is full.
     async fn stage_all_but(&mut self, event_bytes: usize) -> Result<()> {
-        self.stage_writes().await?;
+        self.stage_writes(true).await?;
         while self.events.len() > event_bytes {
             let chunk = self.events.split_to(self.events.len().min(CHUNK_BYTES)).freeze();
             self.put(chunk.encode()).await?;
@@ -102,17 +109,15 @@ impl<'a> Stager<'a> {
         Ok(())
     }
 
-    async fn put(&self, chunk: Bytes) -> Result<()> {
-        self.db.check_room()?;
+    async fn put(&mut self, chunk: Bytes) -> Result<()> {
         let index = self.staged.write_chunks + self.staged.event_chunks;
-        let key = layout::staged_key(self.holder, index);
-        // Writing a chunk twice does no harm.
-        for _ in 0..3 {
-            match self.db.set(&BUCKET, &key, &chunk).await {
-                Err(handle::db::Error::Unknown(_)) => {}
-                result => return Ok(result?),
-            }
-        }
-        Ok(self.db.set(&BUCKET, key, chunk).await?)
+        self.chunks.push((layout::staged_key(self.holder, index), chunk));
+        let bytes: usize = self.chunks.iter().map(|(_, chunk)| chunk.len()).sum();
+        if bytes >= self.options.chunk_bytes() { self.flush().await } else { Ok(()) }
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        self.db.check_room()?;
+        layout::set_all(self.db, &std::mem::take(&mut self.chunks)).await
     }
 }

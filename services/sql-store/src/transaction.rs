@@ -60,6 +60,8 @@ struct State {
     /// See [`Transaction::defer_locks`].
     is_optimistic: bool,
     writes_through: bool,
+    /// See [`Transaction::fill_unread`].
+    unread: Vec<KeyRange>,
     /// The version of the catalog when the manager last confirmed its locks.
     confirmed_catalog_version: u64,
     /// The locks of the session that the commit needs, unless they are released before it.
@@ -293,6 +295,18 @@ impl Transaction {
     pub async fn lock_range(&self, range: KeyRange, mode: Mode, wait: Wait) -> Result<()> {
         let targets = Vec::from_iter((!range.is_empty()).then(|| Target::range(&range)));
         self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
+    }
+
+    /// Announces that it will lock many keys with this prefix. While nobody else locks any of them,
+    /// that takes no requests.
+    pub fn expect_locks(&self, prefix: &[u8]) -> Result<()> {
+        self.holder().map(|holder| holder.expect_locks(prefix))
+    }
+
+    /// Declares that no snapshot reads a range yet, and that other locks protect the keys that it writes
+    /// there. The commit then does not lock them, and need not keep the versions that they replace.
+    pub fn fill_unread(&self, range: KeyRange) {
+        self.state().unread.push(range);
     }
 
     /// Locks a name until the transaction ends: a metadata lock.
@@ -611,7 +625,9 @@ impl Transaction {
     ) -> Result<Committed> {
         let client = &self.0.session.client;
         let destroys = std::mem::take(&mut state.buffer.destroys);
-        let State { buffer, encoder, while_held, requires, changes_catalog, branch, .. } = state;
+        let State {
+            buffer, encoder, while_held, requires, changes_catalog, branch, unread, ..
+        } = state;
         let (mut writes, events) = buffer.into_contents(encoder)?;
         let mut stager = Stager::new(&client.db, &client.options, holder.id);
         let mut locks = Vec::new();
@@ -626,7 +642,10 @@ impl Transaction {
             if destroys.is_empty() && some.iter().any(|(_, value)| value.is_some()) {
                 client.db.check_room()?;
             }
-            let rows = some.iter().filter(|(key, _)| branch.is_none() && !queue::is_message(key));
+            let is_unread = |key| unread.iter().any(|range| range.contains(key));
+            let rows = some
+                .iter()
+                .filter(|(key, _)| branch.is_none() && !queue::is_message(key) && !is_unread(key));
             let targets = holder.without_exclusive(rows.map(|it| Target::key(&it.0)).collect())?;
             let exists = holder.claim().ticket.is_some();
             if state.is_optimistic && exists && locks.len() + targets.len() <= LAST_LOCKS_MAX {
@@ -648,7 +667,8 @@ impl Transaction {
         let requires = requires.values().filter_map(Weak::upgrade).map(|it| it.claim()).collect();
         let claim = holder.claim();
         let commit = CommitRequest { claim, requires, body, changes_catalog, destroys, branch };
-        let request = Submission { commit, locks, keys, writes_through: state.writes_through };
+        let request =
+            Submission { commit, locks, keys, writes_through: state.writes_through, unread };
         let committed = commit::send(client, holder, request).await?;
         self.0.session.seen.fetch_max(committed.timestamp, Relaxed);
         if changes_catalog {
@@ -700,11 +720,13 @@ impl Transaction {
             let locking =
                 timeouts::lock((&self.0.session, &holder), request, wait, other.as_deref());
             let reply = self.note(Box::pin(locking).await)?;
-            self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
             reply.skipped.iter().for_each(|index| grants[places[*index]] = false);
+            self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
             let mut state = self.open()?;
             state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
-            state.confirm(reply.applied);
+            if !reply.is_leased {
+                state.confirm(reply.applied);
+            }
             Ok(grants)
         })
     }

@@ -1,12 +1,12 @@
 //! Finds the version of a key that a snapshot sees in the shards.
 //!
 //! If the newest version is too new, the right one is the first that was replaced after the
-//! snapshot. It was moved aside in the same write that replaced it, so the reads need not be atomic.
+//! snapshot. It was moved aside no later than it was replaced, so the reads need not be atomic.
 
 use crate::client::{Pin, snapshot_lost};
-use crate::layout::{self, BUCKET, Field, Version};
+use crate::layout::{self, BUCKET, Field, Undo, Version};
 use crate::tail::Value;
-use crate::{KEY_BYTES_MAX, Result};
+use crate::{KEY_BYTES_MAX, Result, undo};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use handle::Pending;
@@ -48,7 +48,7 @@ fn go_back<'a>(
     Box::pin(async move {
         // Most keys were replaced only once, and one request fetches all of those.
         for _ in 0..=ROLLBACKS_MET_MAX {
-            let (late, mut rolled_back) = (too_new(versions, timestamp), Vec::new());
+            let (late, mut rolled_back) = (too_new(versions, timestamp, Undo::Key), Vec::new());
             let undo_keys =
                 late.iter().map(|(index, at)| layout::undo_key(&keys[*index], *at)).collect();
             for ((index, _), previous) in late.into_iter().zip(fetch(db, undo_keys).await?) {
@@ -65,25 +65,55 @@ fn go_back<'a>(
                 versions[index] = version;
             }
         }
-        for late in too_new(versions, timestamp).chunks(SEARCHES_AT_ONCE) {
+        follow_blocks(db, keys, versions, timestamp).await?;
+        for late in too_new(versions, timestamp, Undo::Key).chunks(SEARCHES_AT_ONCE) {
             let searches = late.iter().map(|(index, _)| search(db, &keys[*index], timestamp));
             for ((index, _), found) in late.iter().zip(try_join_all(searches).await?) {
                 versions[*index] = Some(found);
             }
         }
-        if too_new(versions, timestamp).is_empty() { Ok(()) } else { Err(snapshot_lost()) }
+        // The search has passed all undo keys, and only large transactions can have come before them.
+        follow_blocks(db, keys, versions, timestamp).await?;
+        if too_new(versions, timestamp, Undo::Key).is_empty() {
+            Ok(())
+        } else {
+            Err(snapshot_lost())
+        }
     })
 }
 
-/// Forgets the versions of keys that did not exist yet, and returns the index and timestamp of the
-/// others that are too new.
-fn too_new(versions: &mut [Option<Version>], timestamp: u64) -> Vec<(usize, u64)> {
+/// Replaces the versions of large transactions that are too new.
+async fn follow_blocks(
+    db: &Database,
+    keys: &[Bytes],
+    versions: &mut [Option<Version>],
+    timestamp: u64,
+) -> Result<()> {
+    loop {
+        let mut late = too_new(versions, timestamp, Undo::Block);
+        if late.is_empty() {
+            return Ok(());
+        }
+        late.sort_by_key(|(index, at)| (*at, &keys[*index]));
+        for late in late.chunk_by(|one, other| one.1 == other.1) {
+            let wanted = Vec::from_iter(late.iter().map(|(index, _)| &keys[*index]));
+            let found = undo::read(db, late[0].1, &wanted).await?.ok_or_else(snapshot_lost)?;
+            for ((index, _), version) in late.iter().zip(found) {
+                versions[*index] = Some(Version::decode(version)?);
+            }
+        }
+    }
+}
+
+/// Forgets the versions of keys that did not exist yet. Returns the index and timestamp of the others
+/// that are too new, and whose predecessors lie in this place.
+fn too_new(versions: &mut [Option<Version>], timestamp: u64, undo: Undo) -> Vec<(usize, u64)> {
     let mut late = Vec::new();
     for (index, slot) in versions.iter_mut().enumerate() {
         match slot.as_ref().filter(|version| version.timestamp > timestamp) {
-            Some(version) if version.has_previous => late.push((index, version.timestamp)),
-            Some(_) => *slot = None,
-            None => {}
+            Some(version) if version.undo == undo => late.push((index, version.timestamp)),
+            Some(Version { undo: Undo::None, .. }) => *slot = None,
+            _ => {}
         }
     }
     late

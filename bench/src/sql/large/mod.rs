@@ -50,7 +50,8 @@ pub fn run(options: &Options) -> io::Result<()> {
         let ours = on(Subject::underpin(&SqlServers::start_with(1, CACHE))?)?;
         let theirs = on(Subject::mysql(&MySql::start(1))?)?;
         let line = cost_line(statement, [&ours, &theirs]);
-        let small = latency_line(System::Underpin, &ours) + &latency_line(System::MySql, &theirs);
+        let small = latency_line(System::Underpin, statement, &ours)
+            + &latency_line(System::MySql, statement, &theirs);
         eprint!("{line}{small}");
         costs += &line;
         latencies += &small;
@@ -59,14 +60,8 @@ pub fn run(options: &Options) -> io::Result<()> {
 }
 
 fn statements(options: &Options) -> Vec<Statement> {
-    let of_kind = |&kind: &Kind| {
-        let sizes = match kind {
-            Kind::Load | Kind::Insert | Kind::Index => vec![options.rows],
-            Kind::Update => vec![options.update_rows],
-            Kind::Correlated => options.correlated_rows.clone(),
-        };
-        sizes.into_iter().map(move |rows| Statement { kind, rows: rows as u64 })
-    };
+    let of_kind =
+        |&kind: &Kind| options.rows.iter().map(move |&rows| Statement { kind, rows: rows as u64 });
     options.only.iter().flat_map(of_kind).collect()
 }
 
@@ -147,13 +142,14 @@ fn cost_line(Statement { kind, rows }: Statement, costs: [&Cost; 2]) -> String {
     )
 }
 
-fn latency_line(system: System, cost: &Cost) -> String {
+fn latency_line(system: System, statement: Statement, cost: &Cost) -> String {
     let Some([quiet, during]) = &cost.small else { return String::new() };
     let ms = |latencies: &Histogram, percent| latencies.percentile(percent) as f64 / 1e3;
     let (quiet_p99, p99, longest) = (ms(quiet, 99.0), ms(during, 99.0), ms(during, 100.0));
     format!(
-        "| {} | {quiet_p99:.1} | {} | {p99:.1} | {:.1} | {longest:.1} | {:.1} |\n",
+        "| {} | {} | {quiet_p99:.1} | {} | {p99:.1} | {:.1} | {longest:.1} | {:.1} |\n",
         system.name(),
+        statement.rows,
         during.count(),
         p99 / quiet_p99,
         longest / quiet_p99,
@@ -179,11 +175,11 @@ fn page(costs: &str, latencies: &str) -> String {
             page,
             "## Small commits during the UPDATE\n\n{SMALL_CONNECTIONS} connections together change \
              {SMALL_RATE} single rows of another table a second, first alone and then during the \
-             UPDATE of `plain`. Latency counts from when a commit was due. The processor time that \
+             UPDATE of `indexed`. Latency counts from when a commit was due. The processor time that \
              these commits take alone is subtracted from the UPDATE's above.\n\n\
-             | server | quiet p99, ms | commits during the UPDATE | their p99, ms | to the quiet \
+             | server | rows | quiet p99, ms | commits during the UPDATE | their p99, ms | to the quiet \
              p99 | their maximum, ms | to the quiet p99 |\n|{}\n{latencies}",
-            " --- |".repeat(7)
+            " --- |".repeat(8)
         );
     }
     page

@@ -18,9 +18,9 @@ pub enum Kind {
     Insert,
     /// Builds an index.
     Index,
-    /// Changes a column of every row.
+    /// Changes an indexed column of every row.
     Update,
-    /// Sets a column of every row to the sum over its two rows in another table.
+    /// Adds to a column of every row the number of its rows in another table.
     Correlated,
 }
 
@@ -55,8 +55,8 @@ impl Kind {
             Kind::Load => "LOAD DATA LOCAL INFILE 'rows' INTO TABLE indexed",
             Kind::Insert => "INSERT INTO indexed SELECT * FROM plain",
             Kind::Index => "CREATE INDEX by_name ON plain (name)",
-            Kind::Update => "UPDATE plain SET n = n + 1",
-            Kind::Correlated => "UPDATE a SET n = (SELECT SUM(n) FROM b WHERE b.a = a.id)",
+            Kind::Update => "UPDATE indexed SET k = k + 1",
+            Kind::Correlated => "UPDATE a SET n = n + (SELECT COUNT(*) FROM b WHERE b.a = a.id)",
         }
     }
 }
@@ -65,7 +65,7 @@ impl Statement {
     /// Creates and fills the tables that it needs.
     pub fn prepare(self, conn: &mut Conn) -> io::Result<()> {
         let ids = || 1..=self.rows;
-        if matches!(self.kind, Kind::Load | Kind::Insert) {
+        if matches!(self.kind, Kind::Load | Kind::Insert | Kind::Update) {
             execute(conn, &format!("CREATE TABLE indexed ({COLUMNS}, {INDEXES})"))?;
         }
         match self.kind {
@@ -79,7 +79,11 @@ impl Statement {
             Kind::Insert | Kind::Index | Kind::Update => {
                 execute(conn, &format!("CREATE TABLE plain ({COLUMNS})"))?;
                 let row = |id| format!("{id}, {}, {}, '{}', '{NOTE}'", k(id), n(id), name(id));
-                insert(conn, "plain", ids().map(row))
+                insert(
+                    conn,
+                    if self.kind == Kind::Update { "indexed" } else { "plain" },
+                    ids().map(row),
+                )
             }
             Kind::Correlated => {
                 execute(conn, "CREATE TABLE a (id INT PRIMARY KEY, n INT)")?;
@@ -105,8 +109,11 @@ impl Statement {
                 sum("id", &by_name("indexed"), &|id| id)
             }
             Kind::Index => sum("id", &by_name("plain"), &|id| id),
-            Kind::Update => sum("id * n", "plain", &|id| id * (n(id) + 1)),
-            Kind::Correlated => sum("id * n", "a", &|id| id * (n(id) + n(id + self.rows))),
+            Kind::Update => {
+                sum("k", "indexed FORCE INDEX (PRIMARY)", &|id| k(id) + 1)?;
+                sum("k", "indexed FORCE INDEX (by_k) WHERE k >= 0", &|id| k(id) + 1)
+            }
+            Kind::Correlated => sum("id * n", "a", &|id| id * 2),
         }
     }
 }

@@ -3,6 +3,8 @@
 //! usual in a large table. The work that is put off is counted too.
 
 mod client;
+#[cfg(test)]
+mod large;
 mod nodes;
 
 use crate::allocations;
@@ -37,8 +39,7 @@ pub struct Costs {
 
 /// The rows, the index and the manager's records have shards of their own.
 pub fn run(shards: u64, manager: usize) -> Costs {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build().expect("it needs no threads");
+    let runtime = runtime();
     let (nodes, mut client) = runtime.block_on(prepare(shards, manager));
     let sample = || {
         let sum = |name| nodes.metric(name).iter().sum::<u64>();
@@ -61,6 +62,11 @@ pub fn run(shards: u64, manager: usize) -> Costs {
         keys: each(after.2 - before.2),
         allocations,
     }
+}
+
+fn runtime() -> tokio::runtime::Runtime {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().start_paused(true).build().expect("it needs no threads")
 }
 
 /// What callgrind counts.

@@ -14,10 +14,10 @@ use sql_store::{Direction, Isolation, Locked, Mode, View, Wait};
 use sql_types::{Error, Result, Value};
 
 use super::values::forgive;
-use super::{OWN, StoredRow, TableWriter, Target, foreign, postings};
+use super::{BATCH_ROWS, OWN, StoredRow, TableWriter, Target, foreign, postings};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{CHANGE_LOG, Entry, PRIMARY, locate, moved_key, spanning};
+use crate::layout::{CHANGE_LOG, Entry, PRIMARY, locate, moved_key, spanning, table_range};
 use crate::schema::{IndexState, TableKind};
 
 /// What a write takes in a transaction beyond its key and value.
@@ -165,6 +165,10 @@ impl<'w> Editor<'w> {
         run: &mut Run<'_>,
     ) -> Result<()> {
         let target = &self.writer.targets[target];
+        if changes.len() >= BATCH_ROWS {
+            let keys = table_range(target.table().id);
+            run.transaction.expect_locks(&keys.start).map_err(store_error)?;
+        }
         self.lock(target, changes, run).await?;
         if run.settings.foreign_key_checks && !target.parents.is_empty() {
             foreign::find_parents(self, target, changes, run).await?;

@@ -17,7 +17,7 @@ use super::fences::Fences;
 use super::redo::{Redo, RedoLog};
 use super::{Manager, State, change_tenure};
 use crate::batch::{Batch, replaced_versions};
-use crate::layout::{self, Applied, BATCHES, BUCKET, Field, KeyWrite, Version};
+use crate::layout::{self, Applied, BATCHES, BUCKET, Field, KeyWrite, Undo, Version};
 use crate::message::CommitRequest;
 use crate::positions::Positions;
 use crate::tail::VERSION_BYTES;
@@ -274,7 +274,7 @@ fn versions(
     for ((row @ (key, value), &timestamp), stored) in rows.iter().zip(timestamps).zip(stored) {
         let stored = last.take().filter(|(other, _)| *other == key).map_or(stored, |(_, it)| it);
         let new = if timestamp <= floor {
-            let version = Version { timestamp, has_previous: false, value: value.clone() };
+            let version = Version { timestamp, undo: Undo::None, value: value.clone() };
             let version = value.is_some().then(|| version.encode());
             batch.writes.push((layout::data_key(key), version.clone()));
             version

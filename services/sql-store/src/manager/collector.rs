@@ -10,8 +10,9 @@
 use super::{Manager, change_tenure};
 use crate::lanes::{self, Traces};
 use crate::layout::{
-    self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, Version,
+    self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, UNDO_BLOCKS, Version,
 };
+use crate::undo::Replaced;
 use crate::{Error, Result, feed};
 use base::KeyRange;
 use bytes::Bytes;
@@ -24,6 +25,8 @@ use std::time::Duration;
 const KEYS_IN_WRITE: usize = 250;
 /// Garbage is deleted as soon as so many keys of it are known.
 const KEYS_IN_MEMORY: usize = 20 * KEYS_IN_WRITE;
+/// How many undo blocks are read at once.
+const BLOCKS_IN_PAGE: usize = 32;
 /// The feed and the staged chunks are looked at once in so many ticks.
 const TICKS_BETWEEN_SWEEPS: u64 = 60;
 
@@ -84,6 +87,7 @@ async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
         batches = batches.after(last.clone());
         manager.metrics.keys.add(collect_batches(db, page).await?);
     }
+    collect_blocks(manager, horizon).await?;
     // A large table takes many rounds, so that versions are collected in between.
     let (until, mut is_complete) = (db.now() + manager.options.client_timeout, true);
     for (key, range) in
@@ -105,6 +109,25 @@ async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
         db.delete(&BUCKET, key).await?;
     }
     Ok(is_complete)
+}
+
+/// Deletes the undo blocks of large transactions, and the tombstones that those have left.
+async fn collect_blocks(manager: &Manager, horizon: u64) -> Result<()> {
+    let mut blocks = layout::numbered_range(UNDO_BLOCKS, 0, horizon + 1).limit(BLOCKS_IN_PAGE);
+    loop {
+        let (mut keys, mut tombstones) = (Vec::new(), Vec::new());
+        for (key, block) in manager.db.range(&BUCKET, &blocks).await? {
+            let timestamp = layout::number_in(&key, 0)?;
+            let deleted = Vec::<Replaced>::decode(block)?.into_iter().filter(|it| it.is_deleted);
+            tombstones.extend(deleted.map(|it| (layout::data_key(&it.key), timestamp)));
+            keys.push(key);
+        }
+        let Some(last) = keys.last() else { return Ok(()) };
+        blocks = blocks.after(last);
+        delete_tombstones(&manager.db, &tombstones, manager.options.step_rows).await?;
+        delete_keys(&manager.db, &keys).await?;
+        manager.metrics.keys.add((keys.len() + tombstones.len()) as u64);
+    }
 }
 
 /// Returns the number of keys that it has deleted.
@@ -152,15 +175,7 @@ impl Garbage {
     async fn delete(&mut self, db: &Database) -> Result<()> {
         let Garbage { keys, tombstones, deleted } = std::mem::take(self);
         self.deleted = deleted + (keys.len() + tombstones.len()) as u64;
-        for piece in tombstones.chunks(KEYS_IN_WRITE) {
-            if let Err(error) = delete_tombstones(db, piece).await {
-                let Error::Internal(_) = error else { return Err(error) };
-                // The keys have been written again, with values that are too large to read together.
-                for one in piece.chunks(1) {
-                    delete_tombstones(db, one).await?;
-                }
-            }
-        }
+        delete_tombstones(db, &tombstones, KEYS_IN_WRITE).await?;
         for piece in keys.chunks(KEYS_IN_WRITE) {
             delete_keys(db, piece).await?;
         }
@@ -168,20 +183,28 @@ impl Garbage {
     }
 }
 
-/// Deletes the keys that still have the tombstone of the given timestamp.
-async fn delete_tombstones(db: &Database, tombstones: &[(Bytes, u64)]) -> Result<()> {
-    db.transact(|txn| async move {
-        let keys = tombstones.iter().map(|(key, _)| key.clone()).collect();
-        for ((key, timestamp), stored) in tombstones.iter().zip(txn.get_many(&BUCKET, keys).await?)
-        {
-            if stored.map(Version::decode).transpose()?.is_some_and(|it| it.timestamp == *timestamp)
-            {
-                txn.delete(&BUCKET, key);
+/// Deletes the keys that still have the tombstone of the given timestamp, so many in one write.
+async fn delete_tombstones(db: &Database, tombstones: &[(Bytes, u64)], count: usize) -> Result<()> {
+    let mut pieces = Vec::from_iter(tombstones.chunks(count).rev());
+    while let Some(piece) = pieces.pop() {
+        let delete = |txn: handle::db::Transaction| async move {
+            let keys = piece.iter().map(|(key, _)| key.clone()).collect();
+            for ((key, timestamp), stored) in piece.iter().zip(txn.get_many(&BUCKET, keys).await?) {
+                let stored = stored.map(Version::decode).transpose()?;
+                if stored.is_some_and(|it| it.timestamp == *timestamp) {
+                    txn.delete(&BUCKET, key);
+                }
             }
+            Ok(())
+        };
+        match db.transact(delete).await {
+            // Some keys have been written again: too often, or with values that do not fit one read.
+            Err(_) if piece.len() > KEYS_IN_WRITE => pieces.extend(piece.chunks(KEYS_IN_WRITE)),
+            Err(Error::Internal(_)) if piece.len() > 1 => pieces.extend(piece.chunks(1)),
+            result => result?,
         }
-        Ok(())
-    })
-    .await
+    }
+    Ok(())
 }
 
 /// Chunks are staged only by a holder that exists. Once it is gone, they cannot commit.

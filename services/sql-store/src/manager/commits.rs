@@ -20,9 +20,9 @@ impl Queued {
 
 impl Manager {
     /// Answers with `Waiting` if the commit has not ended after a tick.
-    pub(super) async fn submit(&self, submission: Submission, node_writes: bool) -> Reply {
+    pub(super) async fn submit(&self, submission: Submission) -> Reply {
         let work = async {
-            match self.enqueue(submission, node_writes).await {
+            match self.enqueue(submission).await {
                 Ok(answer) => answer.await.unwrap_or(Reply::Interrupted),
                 Err(reply) => reply,
             }
@@ -31,10 +31,10 @@ impl Manager {
     }
 
     /// The same for a node of 0.2, which does not know that answer.
-    pub(super) async fn commit(&self, commit: CommitRequest, node_writes: bool) -> Reply {
-        let (locks, keys) = (Vec::new(), KeyRange::all());
-        let submission = Submission { commit, locks, keys, writes_through: false };
-        match self.submit(submission, node_writes).await {
+    pub(super) async fn commit(&self, commit: CommitRequest) -> Reply {
+        let (locks, keys, unread) = (Vec::new(), KeyRange::all(), Vec::new());
+        let submission = Submission { commit, locks, keys, writes_through: false, unread };
+        match self.submit(submission).await {
             Reply::Waiting => Reply::Interrupted,
             reply => reply,
         }
@@ -55,11 +55,7 @@ impl Manager {
         }
     }
 
-    async fn enqueue(
-        &self,
-        mut submission: Submission,
-        node_writes: bool,
-    ) -> Result<oneshot::Receiver<Reply>, Reply> {
+    async fn enqueue(&self, mut submission: Submission) -> Result<oneshot::Receiver<Reply>, Reply> {
         let (claim, locks) = (submission.commit.claim, std::mem::take(&mut submission.locks));
         let is_open = || self.state().holders.is_open(&claim);
         if !locks.is_empty() && is_open() && !self.try_lock(&claim, &locks, Mode::Exclusive).await {
@@ -77,7 +73,7 @@ impl Manager {
                             || (submission.writes_through && state.applier.is_started);
                         let (after, deadline) =
                             (state.applied.timestamp, now + self.options.call_timeout);
-                        let queued = Queued { submission, node_writes, after, deadline };
+                        let queued = Queued { submission, after, deadline };
                         if is_large {
                             state.large_queue.push_back(queued);
                             self.applier_due.notify_one();

@@ -67,7 +67,7 @@ impl Fences {
         let expected = [(key(range), version)];
         let fill = |txn: &_| {
             batch.write_into(txn);
-            txn.set(&BUCKET, key(range), tombstone());
+            txn.set(&BUCKET, key(range), layout::Version::default().encode());
         };
         db.commit_if(&BUCKET, &expected, fill).await
     }
@@ -81,7 +81,16 @@ impl Fences {
         // An absent key would be no fence, since it can be absent again.
         let found =
             self.db.get(&BUCKET, key(range)).await?.map_or(Version::ABSENT, |it| it.version);
-        match self.db.compare_and_set(&BUCKET, key(range), found, Write::set(tombstone())).await {
+        match self
+            .db
+            .compare_and_set(
+                &BUCKET,
+                key(range),
+                found,
+                Write::set(layout::Version::default().encode()),
+            )
+            .await
+        {
             Err(Error::Unknown(why)) => Err(Error::NotDone(why)),
             result => result,
         }
@@ -90,8 +99,4 @@ impl Fences {
 
 fn key(range: &KeyRange) -> Bytes {
     layout::data_key(&[&range.start[..], SUFFIX].concat())
-}
-
-fn tombstone() -> Bytes {
-    layout::Version { timestamp: 0, has_previous: false, value: None }.encode()
 }

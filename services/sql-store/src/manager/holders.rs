@@ -3,7 +3,7 @@
 use super::granted::Owner;
 use super::inherited::{LOCK_BYTES_MAX, StoredLocks};
 use super::locks::LockTable;
-use super::spilled::Outlines;
+use super::spilled::{Outlines, Wanted};
 use crate::layout::HolderId;
 use crate::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::message::{
@@ -180,6 +180,24 @@ impl Holders {
             holder.last_number = outline.number;
             self.outlines.set(claim.holder, claim.session, outline);
             self.table.spill(Owner { holder: claim.holder, session: claim.session });
+        }
+    }
+
+    /// The same, unless another session has or awaits a lock in a range.
+    pub fn lease(&mut self, claim: &Claim, outline: Outline, range: KeyRange) -> LockOutcome {
+        let (owner, target) =
+            (Owner { holder: claim.holder, session: claim.session }, Target::Range(range));
+        let targets = std::slice::from_ref(&target);
+        let wanted =
+            Wanted { session: owner.session_id(), targets, mode: Mode::Exclusive, backward: false };
+        if !self.table.is_uncontended(owner, &target) || !self.outlines.suspects(wanted).is_empty()
+        {
+            return LockOutcome::Refused;
+        }
+        self.spill(claim, outline.clone());
+        match self.outlines.get(claim.holder) == Some(&outline) {
+            true => LockOutcome::Granted { skipped: Vec::new() },
+            false => LockOutcome::Refused,
         }
     }
 

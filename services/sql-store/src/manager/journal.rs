@@ -39,8 +39,6 @@ pub struct Journal {
 /// A commit whose locks have been checked.
 pub struct Queued {
     pub submission: Submission,
-    /// Whether its node wants to write the rows of a reserved timestamp.
-    pub node_writes: bool,
     /// What was published when it arrived.
     pub after: u64,
     /// It fails if its write has not begun by then.

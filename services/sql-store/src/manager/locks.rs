@@ -8,9 +8,9 @@
 //! never believes in a lock that is gone.
 
 use super::granted::{Granted, Owner};
-use crate::Mode;
 use crate::layout::HolderId;
 use crate::message::{LockOutcome, OnConflict, SessionId, Target};
+use crate::{Direction, Mode};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A listing passes at most this many of the locks and requests that a request waits for.
@@ -104,12 +104,23 @@ impl LockTable {
         let Some(held) = self.granted.of(owner.holder) else { return };
         let mut awaited = Vec::new();
         for Waiter { targets, mode, .. } in &self.queue {
-            awaited.extend(targets.iter().filter_map(|it| held.conflicting_point(it, *mode)));
+            awaited.extend(
+                targets
+                    .iter()
+                    .filter_map(|it| held.conflicting_point(it, *mode, Direction::Forward)),
+            );
         }
         self.granted.release_keys(owner.holder);
         for (point, mode) in awaited {
             self.granted.add(owner, Target::Point(point), mode);
         }
+    }
+
+    /// Whether no other session holds any part of a target, and no queued request will come to one.
+    pub fn is_uncontended(&self, owner: Owner, target: &Target) -> bool {
+        let mut awaited = self.queue.iter().flat_map(|waiter| &waiter.targets);
+        self.granted.blockers(owner, target, Mode::Exclusive).next().is_none()
+            && !awaited.any(|other| other.overlaps(target))
     }
 
     pub fn has_waiter(&self, session: SessionId) -> bool {

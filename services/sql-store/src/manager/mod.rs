@@ -27,6 +27,7 @@ mod recovery;
 mod redo;
 mod roster;
 mod spilled;
+mod steps;
 mod succession;
 mod writer;
 
@@ -39,7 +40,6 @@ use crate::message::{
 };
 use crate::queue::Filled;
 use crate::signal::Stop;
-use crate::steps::Steps;
 use crate::{Error, Mode, Options, Result, Snapshot, locked, previous};
 use applier::Applier;
 use base::KeyRange;
@@ -58,7 +58,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 pub struct Manager {
     db: Database,
@@ -69,7 +69,8 @@ pub struct Manager {
     state: Mutex<State>,
     /// Held while the lease is renewed, so that one read serves all waiting calls.
     renewing: tokio::sync::Mutex<()>,
-    steps: Steps,
+    /// Limits the chunks of large transactions that are being written.
+    turns: Semaphore,
     /// Wakes the writer.
     head_due: Notify,
     head_stored: Notify,
@@ -163,7 +164,7 @@ impl Manager {
             epoch: head.epoch,
             state: Mutex::new(state),
             renewing: tokio::sync::Mutex::default(),
-            steps: Steps::default(),
+            turns: Semaphore::new(steps::CHUNKS_AT_ONCE),
             head_due: Notify::new(),
             head_stored: Notify::new(),
             journal_due: Notify::new(),
@@ -269,6 +270,14 @@ impl Manager {
                 self.state().holders.spill(&claim, outline);
                 Reply::Done
             }
+            Request::Lease { claim, outline, range } => {
+                let State { holders, applied, .. } = &mut *self.state();
+                let Some(ticket) = holders.admit(&claim, applied.timestamp, self.db.now()) else {
+                    return Ok(Reply::Lost);
+                };
+                let outcome = holders.lease(&claim, outline, range);
+                Reply::Lock { ticket, applied: *applied, outcome, versions: Vec::new() }
+            }
             Request::NameHolder(point) => {
                 Reply::Number(self.state().holders.label_of_holder(point))
             }
@@ -278,10 +287,8 @@ impl Manager {
                 self.load_counter(&name).await?;
                 self.change_counter(&claim, name, change)
             }
-            Request::Submit(submission) => self.submit(*submission, true).await,
-            Request::Commit(request) => self.commit(request, false).await,
-            Request::Reserve(request) => self.commit(request, true).await,
-            Request::Publish(timestamp) => large::publish(self, timestamp).await,
+            Request::Submit(submission) => self.submit(*submission).await,
+            Request::Commit(request) | Request::Reserve(request) => self.commit(request).await,
             Request::Resolve { holder, since } => self.resolve(holder, since).await?,
             Request::Heartbeat(heartbeat) => {
                 let mut state = self.state();

@@ -51,7 +51,7 @@ impl Outlines {
 
     /// The holders of other sessions that may have locked some targets, each with the number of its
     /// last spill, its node and those targets.
-    fn suspects(&self, wanted: Wanted<'_>) -> Vec<((HolderId, u64), u64, Vec<Target>)> {
+    pub fn suspects(&self, wanted: Wanted<'_>) -> Vec<((HolderId, u64), u64, Vec<Target>)> {
         let mut suspects = Vec::new();
         for (holder, (session, outline, ranges)) in &self.0 {
             let is_within = |target: &&Target| match target {

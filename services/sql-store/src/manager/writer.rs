@@ -2,7 +2,7 @@
 //!
 //! The head follows the batches that the [journal](super::journal) has published. A large transaction
 //! commits here, by a write that names its staged chunks in the head. It first waits until the shards
-//! have the earlier versions of its rows. Its rows are written [in steps](crate::steps), and a further
+//! have the earlier versions of its rows. Its rows are written [in steps](super::steps), and a further
 //! write of the head publishes them. If that is interrupted, by a crash or by a backup, the next
 //! manager continues it.
 
@@ -10,7 +10,6 @@ use super::inherited::{self, StoredLocks};
 use super::journal::Queued;
 use super::large::{self, Large};
 use super::{Manager, State, pending};
-use crate::Error;
 use crate::batch::Batch;
 use crate::feed::runs::{Part, Run};
 use crate::lanes::{self, Lane, Summary};
@@ -19,11 +18,11 @@ use crate::layout::{
 };
 use crate::message::{Body, CommitRequest, Reply};
 use crate::staging::Stager;
+use crate::{Error, KeyRange};
 use kit::resources::tasks::contain;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::Notify;
 
 pub struct Writer {
     pub(super) manager: Arc<Manager>,
@@ -59,7 +58,7 @@ impl Writer {
             self.open_lanes().await?;
         }
         while self.head.reserved.iter().any(|it| !stored.contains_key(&it.holder)) {
-            large::write_all(&self.manager, self.head.reserved[0]).await?;
+            large::write_all(&self.manager, self.head.reserved[0], Vec::new()).await?;
             self.publish().await?;
         }
         Ok(())
@@ -78,8 +77,7 @@ impl Writer {
                 branch: None,
             };
             self.manager.state().holders.inherit(record, self.manager.db.now());
-            let node_is_done = self.add_large(reserved, request);
-            self.write_rest(reserved, Some(node_is_done));
+            self.write_steps(reserved, request, Vec::new());
         }
     }
 
@@ -120,15 +118,7 @@ impl Writer {
     async fn commit(&mut self, queued: Queued) -> Result<(), Replaced> {
         let (request, time_ms) = (queued.submission.commit, self.manager.read_time().await);
         match self.reserve(&request, time_ms).await {
-            Ok(reserved) => {
-                let node_is_done = self.add_large(reserved, request);
-                let mut state = self.manager.state();
-                let node = queued.node_writes.then(|| state.callers.remove(&reserved.holder));
-                let is_told =
-                    node.flatten().is_some_and(|it| it.send(Reply::Reserved(reserved)).is_ok());
-                drop(state);
-                self.write_rest(reserved, is_told.then_some(node_is_done));
-            }
+            Ok(reserved) => self.write_steps(reserved, request, queued.submission.unread),
             Err(Failure::Refused(why)) => self.answer(request, Reply::failed(why)),
             Err(Failure::Replaced) => return Err(Replaced),
         }
@@ -172,24 +162,12 @@ impl Writer {
         result.map(|()| reserved)
     }
 
-    /// Returns what is notified when the transaction's node has ended its steps.
-    fn add_large(&self, reserved: Reserved, request: CommitRequest) -> Arc<Notify> {
-        let node_is_done = Arc::new(Notify::new());
-        let large = Large { request, is_written: false, node_is_done: Arc::clone(&node_is_done) };
-        self.manager.state().large.insert(reserved.timestamp, large);
-        node_is_done
-    }
-
-    /// Writes a transaction's remaining steps in the background, after its node if that may write.
-    fn write_rest(&self, reserved: Reserved, node_is_done: Option<Arc<Notify>>) {
+    /// Writes a transaction's remaining steps in the background.
+    fn write_steps(&self, reserved: Reserved, request: CommitRequest, unread: Vec<KeyRange>) {
         let (manager, timestamp) = (Arc::clone(&self.manager), reserved.timestamp);
+        manager.state().large.insert(timestamp, Large { request, is_written: false });
         self.manager.db.spawn(async move {
-            let write = pin!(async {
-                if let Some(node_is_done) = &node_is_done {
-                    large::await_node(&manager, reserved, node_is_done).await;
-                }
-                large::write_all(&manager, reserved).await
-            });
+            let write = pin!(large::write_all(&manager, reserved, unread));
             match manager.stop.or(contain("sql-large-commit", write)).await {
                 Some(Some(Ok(()))) => {
                     manager.state().large.entry(timestamp).and_modify(|it| it.is_written = true);

@@ -71,7 +71,7 @@ pub async fn commit(client: &Arc<Client>, submission: &Submission) -> Result<Rep
     if !submission.locks.is_empty() {
         return Ok(Reply::Conflict);
     } else if let Body::Staged(_) = request.body {
-        return client.call(Request::Reserve((*request).clone())).await;
+        return client.call(Request::Commit((*request).clone())).await;
     }
     let deadline = db.now() + client.options.call_timeout;
     loop {

@@ -96,6 +96,14 @@ impl Outline {
         self.spans.iter().map(range)
     }
 
+    /// Makes it cover all keys that begin with a prefix.
+    pub fn cover(&mut self, prefix: &[u8]) {
+        let mut last = prefix.to_vec();
+        last.resize(PREFIX_BYTES, u8::MAX);
+        self.spans.push((Bytes::copy_from_slice(prefix), last.into()));
+        self.widen(std::iter::empty());
+    }
+
     /// Makes it cover further keys. It keeps the gaps between the keys that differ earliest, which
     /// are those between tables and indexes.
     fn widen<'a>(&mut self, keys: impl Iterator<Item = &'a Bytes>) {

@@ -40,6 +40,7 @@ impl Run {
             call_timeout: Duration::from_secs(2),
             resolve_timeout: Duration::from_secs([1, 3, 120][world.random() as usize % 3]),
             step_bytes: 300,
+            step_rows: 1 + world.random() as usize % 8,
             timestamps_ahead: [0, 1, 256][world.random() as usize % 3],
             // In half of the runs, nearly all writes and locks are spilled.
             spill_directory: world.random().is_multiple_of(2).then(std::env::temp_dir),

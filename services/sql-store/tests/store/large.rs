@@ -1,22 +1,23 @@
 //! Large transactions beside other commits.
 
-use crate::clock::{database, run, sleep, slow_world, world};
-use crate::process::Process;
+use crate::clock::{database, run, run_seed, sleep, slow_world, world};
+use crate::process::{Fault, Process};
 use crate::transactions::{MINUTE, all, b, get, stored};
 use futures_util::FutureExt;
 use handle::Task;
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use underpin_sql_store::Isolation::{ReadCommitted, RepeatableRead};
-use underpin_sql_store::{Committed, Error, Mode, Options, Session, Store, View, Wait};
+use underpin_sql_store::{Committed, Error, KeyRange, Mode, Options, Session, Store, View, Wait};
 
 const ROWS: usize = 400;
 const ELECTIONS: Bucket = Bucket::system("_elections");
 
 fn options() -> Options {
-    Options { step_bytes: 1_000, ..Options::default() }
+    Options { step_bytes: 1_000, step_rows: 8, ..Options::default() }
 }
 
 /// Each request takes a few milliseconds.
@@ -24,8 +25,19 @@ fn slow_database() -> Database {
     Database::new(world(), Arc::new(Memory::new(slow_world())))
 }
 
-fn open(options: Options) -> Store {
-    Store::new(slow_database(), None, options, &Default::default())
+async fn open(options: Options) -> Store {
+    let store = Store::new(slow_database(), None, options, &Default::default());
+    leave_first_format(&store).await;
+    store
+}
+
+/// A store writes only what 0.2 can read until its second small commit.
+async fn leave_first_format(store: &Store) {
+    for _ in 0..2 {
+        let txn = store.begin(RepeatableRead);
+        txn.delete(b("small/0000")).unwrap();
+        txn.commit().await.unwrap();
+    }
 }
 
 /// Commits rows in the background, with the value as their event.
@@ -36,15 +48,15 @@ fn write(session: &Session, table: &str, rows: usize, value: &str) -> Task<Commi
     database().spawn(async move { txn.commit().await.unwrap() })
 }
 
-/// Waits until the first row of a second version of the table `t` has been written.
+/// Waits until the steps of a second version of the table `t` have begun.
 async fn until_applying(store: &Store) {
-    while stored(store.database(), "u").await == 0 {}
+    while stored(store.database(), "v").await == 0 {}
 }
 
 #[test]
 fn small_and_medium_commits_pass_a_large_one_and_come_first_in_the_feed() {
     run(async {
-        let store = open(options());
+        let store = open(options()).await;
         write(&store.session(), "t", ROWS, "old").await;
         let mut large = write(&store.session(), "t", ROWS, "new");
         until_applying(&store).await;
@@ -71,29 +83,100 @@ fn small_and_medium_commits_pass_a_large_one_and_come_first_in_the_feed() {
         assert_eq!(events.concat(), format!("old{}mediumnew", "small".repeat(5)).as_bytes());
         drop(reader);
         sleep(2 * MINUTE).await;
-        assert_eq!(stored(store.database(), "gsu").await, 0);
+        assert_eq!(stored(store.database(), "gsuv").await, 0);
     });
 }
 
 #[test]
-fn a_step_writes_a_bounded_number_of_rows_however_many_its_chunk_has() {
+fn every_snapshot_finds_its_rows_behind_large_and_small_commits() {
     run(async {
-        let store = open(Options { step_bytes: 20_000, step_rows: 7, ..Options::default() });
+        // The small tail makes the applier pass the snapshots, with undo keys.
+        let options = Options { step_rows: 50, tail_bytes: 2_000, cache_bytes: 0, ..options() };
+        let (store, mut rows, mut readers) = (open(options).await, BTreeMap::new(), Vec::new());
+        let draw = |below: usize| store.database().random() as usize % below;
+        for round in 0..30 {
+            let (txn, reader) = (store.begin(RepeatableRead), store.begin(RepeatableRead));
+            // Some large commits have most rows, and some have one in ten.
+            for _ in 0..[5, 40, 600][draw(3)] {
+                let (key, value) = (b(format!("t/{:04}", draw(ROWS))), b(round.to_string()));
+                match draw(4) {
+                    0 => _ = (rows.remove(&key), txn.delete(key).unwrap()),
+                    _ => {
+                        _ = (rows.insert(key.clone(), value.clone()), txn.put(key, value).unwrap())
+                    }
+                }
+            }
+            txn.commit().await.unwrap();
+            reader.snapshot().await.unwrap();
+            readers.push((reader, rows.clone()));
+        }
+        let (keys, blocks) =
+            (stored(store.database(), "u").await, stored(store.database(), "v").await);
+        assert!(keys > 0 && blocks > 0, "{keys} undo keys and {blocks} blocks");
+        for (reader, rows) in readers {
+            let keys = Vec::from_iter((0..50).map(|_| b(format!("t/{:04}", draw(ROWS)))));
+            let expected = Vec::from_iter(keys.iter().map(|key| rows.get(key).cloned()));
+            assert_eq!(reader.get_many(&keys, View::Snapshot).await, Ok(expected));
+            assert_eq!(all(&reader).await, Vec::from_iter(rows));
+        }
+        sleep(2 * MINUTE).await;
+        assert_eq!(stored(store.database(), "dgsuv").await, rows.len(), "garbage is left");
+    });
+}
+
+#[test]
+fn rows_that_nobody_reads_take_no_locks_and_keep_no_versions() {
+    run(async {
+        let store = open(options()).await;
         write(&store.session(), "t", ROWS, "old").await;
-        write(&store.session(), "t", ROWS, "new").await;
-        // Each step that replaces rows leaves a record.
-        let records = stored(store.database(), "g").await;
-        assert!(records >= ROWS / 7, "{records} records");
-        assert_eq!(stored(store.database(), "u").await, ROWS);
+        let (txn, other) = (store.begin(RepeatableRead), store.begin(RepeatableRead));
+        other.lock(&[b("t/0007")], Mode::Shared, Wait::No).await.unwrap();
+        txn.fill_unread(KeyRange::of_prefix(b"t/"));
+        (0..ROWS).for_each(|row| txn.put(b(format!("t/{row:04}")), b("new")).unwrap());
+        txn.commit().await.unwrap();
+        assert_eq!(stored(store.database(), "uv").await, 0);
         let rows = all(&store.begin(RepeatableRead)).await;
         assert!(rows.len() == ROWS && rows.iter().all(|(_, value)| value == "new"));
     });
 }
 
+/// The manager pauses at each point of a load, and goes on after its successor has finished that and
+/// the rows have been deleted again.
+#[test]
+fn a_late_step_brings_no_deleted_row_back() {
+    let mut paused_in_steps = 0;
+    for point in 0.. {
+        let (has_paused, was_writing) = run_seed(0, async move {
+            let options = Options { step_rows: 20, ..options() };
+            let (_network, nodes) = start_nodes(options).await;
+            let [(_, manager, _), (store, ..), _] = &nodes[..] else { panic!("not three nodes") };
+            let txn = store.begin(RepeatableRead);
+            (0..40).for_each(|row| txn.put(b(format!("t/{row:04}")), b("row")).unwrap());
+            manager.plan(point, Fault::Pause(2 * MINUTE));
+            let commit = store.database().spawn(async move { txn.commit().await });
+            sleep(Duration::from_millis(300)).await;
+            let was_writing = (1..40).contains(&stored(store.database(), "d").await);
+            let has_paused = !manager.spare();
+            let _ = commit.await;
+            let txn = store.begin(RepeatableRead);
+            (0..40).for_each(|row| txn.delete(b(format!("t/{row:04}"))).unwrap());
+            txn.commit().await.unwrap();
+            sleep(6 * MINUTE).await;
+            assert_eq!(all(&store.begin(RepeatableRead)).await, [], "after a pause at {point}");
+            (has_paused, was_writing)
+        });
+        paused_in_steps += u32::from(has_paused && was_writing);
+        if !has_paused || (paused_in_steps > 0 && !was_writing) {
+            break;
+        }
+    }
+    assert!(paused_in_steps >= 3, "{paused_in_steps} pauses between two steps");
+}
+
 #[test]
 fn commits_wait_when_the_timestamps_before_a_large_one_are_used_up() {
     run(async {
-        let store = open(Options { timestamps_ahead: 0, ..options() });
+        let store = open(Options { timestamps_ahead: 0, ..options() }).await;
         // Its steps must outlast 64 small commits.
         write(&store.session(), "t", 3 * ROWS, "old").await;
         let large = write(&store.session(), "t", 3 * ROWS, "new");
@@ -115,7 +198,7 @@ fn commits_wait_when_the_timestamps_before_a_large_one_are_used_up() {
 #[test]
 fn a_session_that_does_not_await_its_large_commit_still_writes_after_it() {
     run(async {
-        let store = open(options());
+        let store = open(options()).await;
         let session = store.session();
         write(&session, "t", ROWS, "old").await;
         let large = write(&session, "t", ROWS, "new");
@@ -126,9 +209,8 @@ fn a_session_that_does_not_await_its_large_commit_still_writes_after_it() {
     });
 }
 
-/// Kills a node while a large transaction is written, and returns a store that is left. Node 0 has
-/// the manager.
-async fn kill_during_commit(options: Options, writer: usize, victim: usize) -> (Network, Store) {
+/// Three nodes with their processes and ids. The first has the manager.
+async fn start_nodes(options: Options) -> (Network, Vec<(Store, Process, u64)>) {
     let (memory, network) = (Arc::new(Memory::new(slow_world())), Network::default());
     let mut nodes = Vec::from_iter((1..=3).map(|id| {
         let process = Process::new(world());
@@ -137,9 +219,15 @@ async fn kill_during_commit(options: Options, writer: usize, victim: usize) -> (
         let peers = Some(Peers::new(transport, "sql"));
         (Store::new(db, peers, options.clone(), &Default::default()), process, id)
     }));
-    write(&nodes[0].0.session(), "t", 20 * ROWS, "old").await;
-    write(&nodes[0].0.session(), "small", 1, "small").await;
+    leave_first_format(&nodes[0].0).await;
     nodes.sort_by_key(|(store, ..)| !store.is_manager());
+    (network, nodes)
+}
+
+/// Kills a node while a large transaction is written, and returns a store that is left.
+async fn kill_during_commit(options: Options, writer: usize, victim: usize) -> (Network, Store) {
+    let (network, nodes) = start_nodes(options).await;
+    write(&nodes[0].0.session(), "t", 20 * ROWS, "old").await;
     let session = nodes[writer].0.session();
     let mutex = session.lock_name(b"mutex", Mode::Exclusive, Wait::No).await.unwrap();
     let txn = session.begin(RepeatableRead);

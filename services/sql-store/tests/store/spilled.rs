@@ -238,3 +238,44 @@ fn a_scan_of_long_spilled_values_comes_in_short_pages() {
         assert_eq!((first, scan.collect().await.unwrap().len()), (2, 18));
     });
 }
+
+#[test]
+fn a_lease_spares_the_manager_and_blocks_only_the_keys_that_are_locked() {
+    run(async {
+        let (_network, [store, other, _]) =
+            cluster(Options { key_lock_bytes: 1_000, ..options() }).await;
+        let (first, second) = (store.begin(RepeatableRead), other.begin(RepeatableRead));
+        first.expect_locks(b"t").unwrap();
+        lock_thirds(&first, 0, Exclusive).await;
+        assert_eq!(locks_at_manager(&store).await, 0);
+        assert_eq!(taken(&other, Shared).await, Vec::from_iter((0..KEYS).step_by(3)));
+
+        // A second loader gets no lease, and the first has lost its own.
+        second.expect_locks(b"t").unwrap();
+        lock_thirds(&second, 1, Exclusive).await;
+        for (txn, number) in [(&first, 598), (&second, 597)] {
+            assert_eq!(txn.lock(&[key(number)], Shared, Wait::No).await, Err(Error::WouldWait));
+        }
+        lock_thirds(&first, 2, Exclusive).await;
+        assert_eq!(taken(&other, Shared).await.len(), KEYS);
+    });
+}
+
+#[test]
+fn no_lease_is_granted_on_a_key_that_a_queued_request_will_come_to() {
+    run(async {
+        let (_network, [store, other, _]) = cluster(options()).await;
+        let [blocker, loader] = [(); 2].map(|()| store.begin(RepeatableRead));
+        let waiter = other.begin(RepeatableRead);
+        blocker.lock(&[b("a")], Exclusive, LONG).await.unwrap();
+        let keys = [b("a"), key(KEYS - 1)];
+        let wait = database()
+            .spawn(async move { waiter.lock(&keys, Exclusive, LONG).await.map(|_| waiter) });
+        sleep(Duration::from_millis(10)).await;
+        loader.expect_locks(b"t").unwrap();
+        lock_thirds(&loader, 0, Exclusive).await;
+        blocker.rollback().await;
+        let _waiter = wait.await.unwrap();
+        assert_eq!(loader.lock(&[key(KEYS - 1)], Shared, Wait::No).await, Err(Error::WouldWait));
+    });
+}

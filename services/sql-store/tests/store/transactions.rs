@@ -187,7 +187,7 @@ fn compare_with_a_map(tail_bytes: usize) {
         }
         drop(readers);
         sleep(MINUTE).await;
-        assert_eq!(stored(store.database(), "dgu").await, committed.len(), "garbage is left");
+        assert_eq!(stored(store.database(), "dguv").await, committed.len(), "garbage is left");
     });
 }
 
@@ -386,7 +386,7 @@ fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
             *seen.entry(rows[0].1.clone()).or_insert(0) += 1;
             sleep(2 * MINUTE).await;
             restored.trim_feed(u64::MAX).await.unwrap();
-            assert_eq!(stored(restored.database(), "bfgisu").await, 0);
+            assert_eq!(stored(restored.database(), "bfgisuv").await, 0);
             restored.stop();
         }
         assert!(seen[&b("old")] > 5 && seen[&b("new")] > 5, "{seen:?}");

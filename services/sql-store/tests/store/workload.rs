@@ -95,6 +95,9 @@ impl Client {
                 _ => isolation,
             });
             txn.set_lock_timeout(WAIT);
+            if let Some(prefix) = ["account/", "list/"].get(self.draw(6) as usize) {
+                txn.expect_locks(prefix.as_bytes()).expect("it is open");
+            }
             let result = match self.draw(10) {
                 0..2 => self.transfer(&txn).await,
                 2..4 => self.audit(&txn).await,

@@ -11,12 +11,16 @@ const SEARCHED_BATCH_BYTES: usize = 128 << 10;
 
 const BATCH_ROWS_MAX: usize = 2_000;
 
+/// The same for rows that are written, which fill some large steps. A writer of one of these rows may
+/// wait for their batch.
+const WRITTEN_ROWS_MAX: usize = 16_384;
+
 /// The size of the first batch, before the size of the rows is known.
 pub const BATCH_ROWS_FIRST: usize = 32;
 
 /// The size of the batch that follows these rows.
 pub fn next_batch(rows: &[StoredRow]) -> usize {
-    fitting(BATCH_BYTES, rows)
+    fitting(BATCH_BYTES, rows).min(BATCH_ROWS_MAX)
 }
 
 /// The same for rows that are written to the indexes of `table`.
@@ -27,5 +31,5 @@ pub fn next_written_batch(table: &Table, rows: &[StoredRow]) -> usize {
 
 fn fitting(batch_bytes: usize, rows: &[StoredRow]) -> usize {
     let bytes: usize = rows.iter().flat_map(|row| &row.values).map(|value| value.size()).sum();
-    (batch_bytes * rows.len() / bytes.max(1)).clamp(1, BATCH_ROWS_MAX.min(4 * rows.len().max(1)))
+    (batch_bytes * rows.len() / bytes.max(1)).clamp(1, WRITTEN_ROWS_MAX.min(8 * rows.len().max(1)))
 }

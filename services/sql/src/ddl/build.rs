@@ -180,8 +180,12 @@ async fn batch(
     op.session.process.set_state(format!("building index: {} rows done", done.rows));
     let rows = writer.read_rows(op.environment(txn), done.after.as_deref(), size, true).await?;
     let Some(last) = rows.last() else { return Ok(None) };
-    for index in pending(table) {
-        writer.backfill(op.environment(txn), index, &rows).await?;
+    for index in table.indexes.iter().filter(|index| index.state != IndexState::Public) {
+        // Whoever writes one of these entries has locked its row, or its key if that is unique.
+        if index.fulltext.is_none() {
+            txn.fill_unread(layout::index_range(table.id, index.id));
+        }
+        writer.backfill(op.environment(txn), index.id, &rows).await?;
     }
     let (after, count) = (Some(last.key.to_vec()), done.rows + rows.len() as u64);
     let progress = Progress { next_index_id: table.next_index_id, after, rows: count };

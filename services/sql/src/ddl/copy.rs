@@ -6,7 +6,7 @@ use super::switch::Findings;
 use super::{conversion, dates, numbering};
 use sql_query::schema::{Column, ColumnDefault, ColumnId, IndexId, Table};
 use sql_query::{OnDuplicate, StoredRow, TableWriter, layout, store_error};
-use sql_store::{Isolation, Transaction};
+use sql_store::{Isolation, Mode, Transaction, Wait};
 use sql_types::{Error, Kind, Result, SqlMode, Type, Value, alter, store};
 use std::sync::Arc;
 
@@ -135,6 +135,11 @@ pub async fn rows(
     while let Some((txn, mut rows)) = batches.next(op).await? {
         let first_row = batches.count - rows.len() as u64 + 1;
         batches.size = next_written_batch(new, &rows);
+        // One lock on the whole copy spares those on its keys.
+        let (copy, wait) =
+            (layout::table_range(new.id), Wait::For(op.session.variables.settings.lock_wait));
+        txn.lock_range(copy.clone(), Mode::Exclusive, wait).await.map_err(store_error)?;
+        txn.fill_unread(copy);
         converter.convert(op, &txn, &mut rows, first_row, findings)?;
         let (Converter { writer, targets, .. }, environment) = (&converter, op.environment(&txn));
         let rows = rows.into_iter().map(|row| row.values).collect();

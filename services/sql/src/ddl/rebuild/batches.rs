@@ -180,7 +180,8 @@ impl<'a> Worker<'a> {
         let mut progress = lock_progress(op, txn, self.old, self.rebuild).await?;
         // One lock on the whole copy spares those on its keys.
         let (data, _) = layout::copy_ranges(self.rebuild.id);
-        txn.lock_range(data, Mode::Exclusive, LOCK_WAIT).await.map_err(store_error)?;
+        txn.lock_range(data.clone(), Mode::Exclusive, LOCK_WAIT).await.map_err(store_error)?;
+        txn.fill_unread(data);
         let first_row = progress.rows + 1;
         let (last, count, rows) = match source {
             Source::Table if progress.has_read_table => return Ok(None),

@@ -1,0 +1,197 @@
+//! Writes the rows of a large transaction, while other transactions commit.
+//!
+//! A large transaction commits by one small write, which reserves a timestamp for it that lies far
+//! ahead. Its versions are then written at that timestamp in sorted steps, each for one shard. They
+//! are provisional: every snapshot finds them too new, and reads the versions that they have replaced.
+//! Other commits use the timestamps in between, and the transaction's locks keep them off its rows.
+//! When all is written, the manager *publishes* it by advancing the timestamp to the reserved one.
+//!
+//! A replaced manager's step may arrive late, and must not undo later commits. So a step is
+//! conditional on the stored version of one of its own rows, its *fence*. Until that row is written,
+//! the transaction cannot be published, and writing the same step twice does no harm.
+
+use super::Manager;
+use crate::layout::{self, BUCKET, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version};
+use crate::stored_rows::StoredRows;
+use crate::undo::UndoWriter;
+use crate::{Error, KeyRange, Result, queue};
+use bytes::Bytes;
+use handle::db::{self, Range, Transaction, Write};
+
+/// How many chunks of all large transactions are written at once. Transactions take turns, so that a
+/// smaller one ends first.
+pub const CHUNKS_AT_ONCE: usize = 2;
+/// The progress is stored, and the chunks before it are deleted, once in so many chunks of rows.
+const CHUNKS_IN_RECORD: u64 = 16;
+
+/// One attempt to write what is left of a transaction.
+struct Steps<'a> {
+    manager: &'a Manager,
+    reserved: Reserved,
+    /// The keys whose earlier versions nobody reads.
+    unread: &'a [KeyRange],
+}
+
+/// A provisional version under its stored key.
+struct Row {
+    key: Bytes,
+    version: Bytes,
+    is_new: bool,
+}
+
+/// Writes what is left of a transaction, up to the first error. Meeting another writer is one.
+/// `unread` must be empty after an error, since only a read shows how far an earlier attempt has come.
+pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -> Result<()> {
+    let (steps, key) = (Steps { manager, reserved, unread }, layout::progress_key(reserved.holder));
+    let stored = steps.progress().await?;
+    let (mut version, mut recorded) = (stored.version, Progress::decode(stored.value)?.chunk);
+    let (rows_end, mut next) = (reserved.staged.write_chunks, recorded);
+    let end = rows_end + reserved.staged.event_chunks;
+    while next < end {
+        let (_turn, mut messages) = (manager.turns.acquire().await, Vec::new());
+        if next < rows_end {
+            messages = steps.write_rows(next).await?;
+            next += 1;
+        } else {
+            let chunks = next..end.min(next + manager.options.event_chunks_in_write());
+            steps.move_events(chunks.clone()).await?;
+            next = chunks.end;
+        }
+        if messages.is_empty() && next < end.min(recorded + CHUNKS_IN_RECORD) {
+            continue;
+        }
+        // A message is deleted once it is delivered, so it cannot be its own fence.
+        let record = |txn: &Transaction| {
+            messages.iter().for_each(|(key, message)| txn.set(&BUCKET, key, message));
+            (recorded..next)
+                .for_each(|chunk| txn.delete(&BUCKET, layout::staged_key(reserved.holder, chunk)));
+            txn.set(&BUCKET, &key, Progress { chunk: next, row: 0 }.encode());
+        };
+        let written = manager.db.commit_if(&BUCKET, &[(key.clone(), version)], record).await;
+        (version, recorded) = (written.map_err(failure)?, next);
+    }
+    Ok(())
+}
+
+impl Steps<'_> {
+    /// Writes the rows of a chunk, and returns its messages under their stored keys.
+    async fn write_rows(&self, chunk: u64) -> Result<Vec<(Bytes, Bytes)>> {
+        let (Manager { db, options, .. }, mut messages) = (self.manager, Vec::new());
+        let mut writes = Vec::<KeyWrite>::decode(self.read_chunk(chunk).await?)?;
+        writes.retain(|(key, value)| {
+            let place = queue::place(key, self.reserved.timestamp, 0);
+            messages.extend(place.as_ref().map(|(_, key)| key.clone()).zip(value.clone()));
+            place.is_none()
+        });
+        let rows = self.save_replaced(&writes).await?;
+        let Some((first, last)) = rows.first().zip(rows.last()) else { return Ok(messages) };
+        let (keys, mut rest) =
+            (Range::between(&first.key, [&last.key[..], &[0]].concat()), &rows[..]);
+        for shard in db.shards(&BUCKET, &keys).await? {
+            let count = rest.partition_point(|row| shard.keys.contains(&row.key));
+            // Equal parts leave no step of a few rows at the end.
+            let step_rows = count.div_ceil(count.div_ceil(options.step_rows).max(1)).max(1);
+            for step in rest.split_off(..count).unwrap_or_default().chunks(step_rows) {
+                self.write_step(step).await?;
+            }
+        }
+        assert!(rest.is_empty(), "the shards leave some keys out");
+        Ok(messages)
+    }
+
+    /// Stores the versions that some writes replace, and returns the versions that are still to write.
+    async fn save_replaced(&self, writes: &[KeyWrite]) -> Result<Vec<Row>> {
+        let (Manager { db, options, .. }, timestamp) = (self.manager, self.reserved.timestamp);
+        // Nodes of 0.2 cannot read blocks.
+        let place = if self.manager.state().applier.is_started { Undo::Block } else { Undo::Key };
+        let (mut undo, mut rows) = (UndoWriter::new(db, options, timestamp, place), Vec::new());
+        let is_unread = |(key, value): &KeyWrite| {
+            value.is_some() && self.unread.iter().any(|range| range.contains(key))
+        };
+        for run in writes.chunk_by(|one, next| is_unread(one) == is_unread(next)) {
+            let mut stored = (!is_unread(&run[0])).then(|| StoredRows::new(db, options, run));
+            for (key, value) in run {
+                let old = match &mut stored {
+                    Some(stored) => stored.next().await?,
+                    None => None,
+                };
+                let version = old.clone().map(Version::decode).transpose()?;
+                let Version { timestamp: written, undo: older, value: old_value } =
+                    version.unwrap_or_default();
+                if written >= timestamp || (value.is_none() && old_value.is_none()) {
+                    continue;
+                }
+                let is_new = old.is_none();
+                let mut version = Version { timestamp, undo: Undo::None, value: value.clone() };
+                if let Some(old) = old.filter(|_| old_value.is_some() || older != Undo::None) {
+                    undo.add(key, old, value.is_none()).await?;
+                    version.undo = place;
+                }
+                rows.push(Row { key: layout::data_key(key), version: version.encode(), is_new });
+            }
+        }
+        undo.finish().await.map(|()| rows)
+    }
+
+    async fn write_step(&self, rows: &[Row]) -> Result<()> {
+        let (db, fence) = (&self.manager.db, rows.iter().find(|row| !row.is_new));
+        let fence = &fence.unwrap_or(&rows[0]).key;
+        let version = match db.get(&BUCKET, fence).await? {
+            Some(stored)
+                if Version::decode(stored.value.clone())?.timestamp >= self.reserved.timestamp =>
+            {
+                return Err(overtaken());
+            }
+            Some(stored) => stored.version,
+            // An absent key would be no fence, since it can be absent again.
+            None => {
+                let tombstone = Write::set(Version::default().encode());
+                db.compare_and_set(&BUCKET, fence, db::Version::ABSENT, tombstone)
+                    .await
+                    .map_err(failure)?
+            }
+        };
+        // After the publication, a later commit could have deleted the row.
+        self.progress().await?;
+        let fill =
+            |txn: &Transaction| rows.iter().for_each(|it| txn.set(&BUCKET, &it.key, &it.version));
+        db.commit_if(&BUCKET, &[(fence.clone(), version)], fill).await.map_err(failure)?;
+        self.manager.metrics.keys.add(rows.len() as u64);
+        Ok(())
+    }
+
+    /// Copies chunks of events to where the feed will look for them.
+    async fn move_events(&self, chunks: std::ops::Range<u64>) -> Result<()> {
+        let (Reserved { timestamp, staged, .. }, mut writes) = (self.reserved, Vec::new());
+        for chunk in chunks {
+            let key = layout::numbered(EVENTS, &[timestamp, chunk - staged.write_chunks]);
+            writes.push((key, self.read_chunk(chunk).await?));
+        }
+        layout::set_all(&self.manager.db, &writes).await
+    }
+
+    /// Only the publication deletes it.
+    async fn progress(&self) -> Result<db::Versioned> {
+        let key = layout::progress_key(self.reserved.holder);
+        self.manager.db.get(&BUCKET, key).await?.ok_or_else(overtaken)
+    }
+
+    async fn read_chunk(&self, chunk: u64) -> Result<Bytes> {
+        let key = layout::staged_key(self.reserved.holder, chunk);
+        match self.manager.db.get(&BUCKET, key).await? {
+            Some(found) => Ok(found.value),
+            None if Progress::decode(self.progress().await?.value)?.chunk > chunk => {
+                Err(overtaken())
+            }
+            None => Err(Error::Internal(format!("its chunk {chunk} is missing"))),
+        }
+    }
+}
+
+fn failure(error: db::Error) -> Error {
+    if error == db::Error::Conflict { overtaken() } else { error.into() }
+}
+
+fn overtaken() -> Error {
+    Error::Unavailable("another node has gone on with the transaction".into())
+}
