@@ -17,21 +17,33 @@ enum Bug {
     PublishesOutOfOrder,
     PublishesBeforeAllKeysAreWritten,
     StepIsUnconditional,
+    AbsentKeyIsAFence,
+    StepIsNotConfirmed,
     SuccessorServesAtOnce,
     ReplacedManagerPublishes,
 }
 
-/// The timestamp of each key's version, which is also its value.
+/// The timestamp of each key's version, which is also its value. That of an absent key is 0.
 type Values = [u8; KEYS];
 
 #[derive(Clone, Debug, Default, Hash, PartialEq, Eq)]
 struct Manager {
     /// The reserved transactions that it knows of, with their keys.
     known: BTreeMap<u8, Vec<usize>>,
-    /// A step that has read and not written: the timestamp, the progress and the replaced version.
-    step: Option<(u8, usize, u8)>,
+    /// A step that has read and not written.
+    step: Option<Attempt>,
     /// The transactions that it has seen to be written.
     written: BTreeSet<u8>,
+}
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq)]
+struct Attempt {
+    timestamp: u8,
+    key: usize,
+    /// The version and the tombstone that the key had.
+    fence: (u8, Option<u8>),
+    /// Whether it has seen since then that the transaction is not published.
+    is_confirmed: bool,
 }
 
 #[derive(Clone, Debug, Default, Hash, PartialEq, Eq)]
@@ -41,8 +53,9 @@ struct State {
     newest: Values,
     undo: BTreeMap<(usize, u8), u8>,
     applied: u8,
-    /// How many keys of each reserved transaction are written.
-    progress: BTreeMap<u8, usize>,
+    /// The commits that had begun when a step wrote a tombstone for an absent key.
+    tombstones: [Option<u8>; KEYS],
+    reserved: BTreeSet<u8>,
     /// The last one is current.
     managers: Vec<Manager>,
     /// The keys of reserved transactions that the current manager has locked.
@@ -54,10 +67,26 @@ struct State {
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
     CommitSmall(usize),
-    Reserve { keys: Vec<usize>, distance: u8 },
-    Read { manager: usize, timestamp: u8 },
-    Write { manager: usize },
-    Publish { manager: usize, timestamp: u8 },
+    /// Deletes the first key while no older snapshot is open, which leaves no tombstone.
+    Delete,
+    Reserve {
+        keys: Vec<usize>,
+        distance: u8,
+    },
+    Read {
+        manager: usize,
+        timestamp: u8,
+    },
+    Confirm {
+        manager: usize,
+    },
+    Write {
+        manager: usize,
+    },
+    Publish {
+        manager: usize,
+        timestamp: u8,
+    },
     TakeOver,
     Serve,
 }
@@ -67,7 +96,7 @@ struct Store(Option<Bug>);
 impl State {
     fn write(&mut self, key: usize, timestamp: u8, replaced: u8) {
         self.undo.insert((key, timestamp), replaced);
-        self.newest[key] = timestamp;
+        (self.newest[key], self.tombstones[key]) = (timestamp, None);
     }
 
     /// Acknowledges a commit, which every later snapshot must show.
@@ -100,14 +129,14 @@ impl Store {
 
     fn commits(&self, state: &State, steps: &mut Vec<Step>) {
         let is_free = |key: &usize| !state.locked.contains(key);
-        if !state.progress.contains_key(&(state.applied + 1))
+        if !state.reserved.contains(&(state.applied + 1))
             || self.has(Bug::SmallCommitTakesAReservedTimestamp)
         {
             steps.extend([0, 2].into_iter().filter(is_free).map(Step::CommitSmall));
+            steps.extend((is_free(&0) && state.newest[0] > 0).then_some(Step::Delete));
         }
         for keys in [vec![0, 1], vec![2]].into_iter().filter(|keys| keys.iter().all(is_free)) {
-            let distances =
-                (1..=3).filter(|it| !state.progress.contains_key(&(state.applied + it)));
+            let distances = (1..=3).filter(|it| !state.reserved.contains(&(state.applied + it)));
             steps.extend(distances.map(|distance| Step::Reserve { keys: keys.clone(), distance }));
         }
     }
@@ -128,6 +157,7 @@ impl Model for Store {
         }
         for (manager, Manager { known, step, written }) in state.managers.iter().enumerate() {
             match step {
+                Some(Attempt { is_confirmed: false, .. }) => steps.push(Step::Confirm { manager }),
                 Some(_) => steps.push(Step::Write { manager }),
                 None => steps.extend(known.keys().map(|at| Step::Read { manager, timestamp: *at })),
             }
@@ -142,7 +172,7 @@ impl Model for Store {
             }
         }
         steps.extend((state.managers.len() < 2).then_some(Step::TakeOver));
-        let may_serve = state.progress.is_empty() || self.has(Bug::SuccessorServesAtOnce);
+        let may_serve = state.reserved.is_empty() || self.has(Bug::SuccessorServesAtOnce);
         steps.extend((!state.is_serving && may_serve).then_some(Step::Serve));
     }
 
@@ -154,33 +184,52 @@ impl Model for Store {
                 state.write(key, before.applied + 1, before.newest[key]);
                 state.advance(before.applied + 1, &[key]);
             }
+            Step::Delete => {
+                state.commits += 1;
+                (state.newest[0], state.tombstones[0]) = (0, None);
+                state.undo.retain(|(key, _), _| *key != 0);
+                state.advance(before.applied + 1, &[]);
+                state.history = state.history.split_off(&state.applied);
+                state.history.values_mut().for_each(|values| values[0] = 0);
+            }
             Step::Reserve { keys, distance } => {
                 state.commits += 1;
                 state.locked.extend(&keys);
-                state.progress.insert(before.applied + distance, 0);
+                state.reserved.insert(before.applied + distance);
                 state.managers.last_mut()?.known.insert(before.applied + distance, keys);
             }
             Step::Read { manager, timestamp } => {
-                let (manager, done) =
-                    (&mut state.managers[manager], *before.progress.get(&timestamp)?);
-                match manager.known[&timestamp].get(done) {
-                    Some(key) => manager.step = Some((timestamp, done, before.newest[*key])),
-                    None => _ = manager.written.insert(timestamp),
+                let manager = &mut state.managers[manager];
+                let mut keys = manager.known[&timestamp].iter().copied();
+                let Some(key) = keys.find(|key| before.newest[*key] < timestamp) else {
+                    manager.written.insert(timestamp);
+                    return Some(state);
+                };
+                if before.newest[key] == 0 && !self.has(Bug::AbsentKeyIsAFence) {
+                    state.tombstones[key].get_or_insert(before.commits);
                 }
+                let (fence, is_confirmed) = (
+                    (before.newest[key], state.tombstones[key]),
+                    self.has(Bug::StepIsNotConfirmed),
+                );
+                manager.step = Some(Attempt { timestamp, key, fence, is_confirmed });
+            }
+            Step::Confirm { manager } => {
+                let step = &mut state.managers[manager].step;
+                step.take_if(|it| !before.reserved.contains(&it.timestamp));
+                step.iter_mut().for_each(|it| it.is_confirmed = true);
             }
             Step::Write { manager } => {
-                let (timestamp, done, replaced) = state.managers[manager].step.take()?;
-                let is_next = before.progress.get(&timestamp) == Some(&done);
-                if is_next || self.has(Bug::StepIsUnconditional) {
-                    let key = before.managers[manager].known.get(&timestamp)?[done];
-                    state.write(key, timestamp, replaced);
-                    state.progress.entry(timestamp).and_modify(|it| *it = done + 1);
+                let Attempt { timestamp, key, fence, .. } = state.managers[manager].step.take()?;
+                let is_unchanged = fence == (before.newest[key], before.tombstones[key]);
+                if is_unchanged || self.has(Bug::StepIsUnconditional) {
+                    state.write(key, timestamp, fence.0);
                 }
             }
             Step::Publish { manager, timestamp } => {
                 let keys = state.managers[manager].known.remove(&timestamp)?;
                 state.managers[manager].written.remove(&timestamp);
-                state.progress.remove(&timestamp);
+                state.reserved.remove(&timestamp);
                 state.locked.retain(|key| !keys.contains(key));
                 state.advance(timestamp, &keys);
             }
@@ -223,6 +272,8 @@ fn the_checker_finds_deliberate_bugs() {
         Bug::PublishesOutOfOrder,
         Bug::PublishesBeforeAllKeysAreWritten,
         Bug::StepIsUnconditional,
+        Bug::AbsentKeyIsAFence,
+        Bug::StepIsNotConfirmed,
         Bug::SuccessorServesAtOnce,
         Bug::ReplacedManagerPublishes,
     ] {
