@@ -16,13 +16,14 @@ use crate::stored_rows::StoredRows;
 use crate::undo::UndoWriter;
 use crate::{Error, KeyRange, Result, queue};
 use bytes::Bytes;
-use handle::db::{self, Range, Transaction, Write};
+use handle::db::{self, Range, Transaction};
 
 /// How many chunks of all large transactions are written at once. Transactions take turns, so that a
 /// smaller one ends first.
 pub const CHUNKS_AT_ONCE: usize = 2;
-/// The progress is stored, and the chunks before it are deleted, once in so many chunks of rows.
-const CHUNKS_IN_RECORD: u64 = 16;
+/// The progress is stored, and the chunks before it are deleted, once in so many chunks. The
+/// publication deletes the last ones.
+pub const CHUNKS_IN_RECORD: u64 = 16;
 
 /// One attempt to write what is left of a transaction.
 struct Steps<'a> {
@@ -57,7 +58,7 @@ pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -
             steps.move_events(chunks.clone()).await?;
             next = chunks.end;
         }
-        if messages.is_empty() && next < end.min(recorded + CHUNKS_IN_RECORD) {
+        if messages.is_empty() && next < recorded + CHUNKS_IN_RECORD {
             continue;
         }
         // A message is deleted once it is delivered, so it cannot be its own fence.
@@ -91,7 +92,10 @@ impl Steps<'_> {
             let count = rest.partition_point(|row| shard.keys.contains(&row.key));
             // Equal parts leave no step of a few rows at the end.
             let step_rows = count.div_ceil(count.div_ceil(options.step_rows).max(1)).max(1);
-            for step in rest.split_off(..count).unwrap_or_default().chunks(step_rows) {
+            let steps = rest.split_off(..count).unwrap_or_default().chunks(step_rows);
+            let new = steps.clone().map(fence).filter(|row| row.is_new);
+            self.add_tombstones(new.map(|row| &row.key)).await?;
+            for step in steps {
                 self.write_step(step).await?;
             }
         }
@@ -133,24 +137,25 @@ impl Steps<'_> {
         undo.finish().await.map(|()| rows)
     }
 
-    async fn write_step(&self, rows: &[Row]) -> Result<()> {
-        let (db, fence) = (&self.manager.db, rows.iter().find(|row| !row.is_new));
-        let fence = &fence.unwrap_or(&rows[0]).key;
-        let version = match db.get(&BUCKET, fence).await? {
-            Some(stored)
-                if Version::decode(stored.value.clone())?.timestamp >= self.reserved.timestamp =>
-            {
-                return Err(overtaken());
+    /// An absent key would be no fence, since it can be absent again.
+    async fn add_tombstones(&self, keys: impl Iterator<Item = &Bytes>) -> Result<()> {
+        let keys = &Vec::from_iter(keys.cloned());
+        let add = |txn: Transaction| async move {
+            let stored = keys.iter().zip(txn.get_many(&BUCKET, keys.clone()).await?);
+            for (key, _) in stored.filter(|(_, version)| version.is_none()) {
+                txn.set(&BUCKET, key, Version::default().encode());
             }
-            Some(stored) => stored.version,
-            // An absent key would be no fence, since it can be absent again.
-            None => {
-                let tombstone = Write::set(Version::default().encode());
-                db.compare_and_set(&BUCKET, fence, db::Version::ABSENT, tombstone)
-                    .await
-                    .map_err(failure)?
-            }
+            Ok(())
         };
+        self.manager.db.transact(add).await
+    }
+
+    async fn write_step(&self, rows: &[Row]) -> Result<()> {
+        let (db, fence) = (&self.manager.db, &fence(rows).key);
+        let db::Versioned { value, version } = db.get(&BUCKET, fence).await?.ok_or_else(overtaken)?;
+        if Version::decode(value)?.timestamp >= self.reserved.timestamp {
+            return Err(overtaken());
+        }
         // After the publication, a later commit could have deleted the row.
         self.progress().await?;
         let fill =
@@ -186,6 +191,11 @@ impl Steps<'_> {
             None => Err(Error::Internal(format!("its chunk {chunk} is missing"))),
         }
     }
+}
+
+/// A row that exists saves the write of a tombstone.
+fn fence(step: &[Row]) -> &Row {
+    step.iter().find(|row| !row.is_new).unwrap_or(&step[0])
 }
 
 fn failure(error: db::Error) -> Error {

@@ -9,6 +9,7 @@
 use super::inherited::{self, StoredLocks};
 use super::journal::Queued;
 use super::large::{self, Large};
+use super::steps::CHUNKS_IN_RECORD;
 use super::{Manager, State, pending};
 use crate::batch::Batch;
 use crate::feed::runs::{Part, Run};
@@ -198,7 +199,9 @@ impl Writer {
             chunks,
         }));
         run.add_to(&mut batch);
-        batch.writes.push((layout::progress_key(holder), None));
+        let end = staged.write_chunks + chunks;
+        let left = (end.saturating_sub(CHUNKS_IN_RECORD)..end).map(|it| layout::staged_key(holder, it));
+        batch.writes.extend(left.chain([layout::progress_key(holder)]).map(|key| (key, None)));
         manager.state().redo.miss(timestamp);
         // If even this write is refused, the next manager tries it again.
         self.write(batch, head).await.map_err(|_| Replaced)?;
