@@ -111,12 +111,12 @@ fn measure(count: usize, options: &Options) -> io::Result<Found> {
     Ok(found)
 }
 
-/// The keys that make so many shards each of the tables and of the lanes.
+/// The keys that make so many shards each of the tables and of the slots.
 fn borders(count: usize) -> Vec<Vec<u8>> {
     let tables = || 1..=count as u64;
     let mut keys = Vec::from_iter(tables().skip(1).map(|table| shards::index_key(table, 0)));
     keys.push(shards::RECORDS.into());
-    keys.extend((0..count).map(|part| shards::lanes_key(part, count)));
+    keys.extend((0..count).map(|part| shards::slots_key(part, count)));
     keys
 }
 

@@ -12,8 +12,8 @@ use underpin_e2e::wait;
 
 /// The first key after all tables. The manager's own records begin here.
 pub const RECORDS: &[u8] = b"e";
-/// The number of lanes, in which commits are recorded with their events.
-const LANES: usize = 64;
+/// The number of slots, in which commits are recorded with their events.
+const SLOTS: usize = 64;
 /// More log entries than a shard gets from a change of its leader.
 const WRITES_MIN: u64 = 5;
 
@@ -42,9 +42,9 @@ pub fn index_key(table: u64, index: u32) -> Vec<u8> {
     [&b"dt"[..], &table.to_be_bytes(), &index.to_be_bytes()].concat()
 }
 
-/// The first key of one of several equal parts of the lanes.
-pub fn lanes_key(part: usize, parts: usize) -> Vec<u8> {
-    vec![b'w', (part * LANES / parts) as u8]
+/// The first key of one of several equal parts of the slots.
+pub fn slots_key(part: usize, parts: usize) -> Vec<u8> {
+    vec![b'w', (part * SLOTS / parts) as u8]
 }
 
 /// The shards in the order of their keys.

@@ -26,94 +26,48 @@
 //!
 //! Any future may be dropped. Dropping a commit leaves its outcome unknown.
 //!
+//! Each module may use only those above it in this table, which `cargo xtask tidy` enforces.
+//!
 //! | module | what it is about |
 //! | --- | --- |
-//! | `store`, `session`, `transaction`, `scan` | the interface |
-//! | `fragments` | running a part of a query on the leaders of its shards |
-//! | `branch` | prepared transactions, for XA |
-//! | `buffer`, `events` | a transaction's own writes and events, with savepoints |
-//! | `spill` | the temporary files for those and for its locks |
-//! | `snapshots` | learning the newest state from the manager |
-//! | `tail`, `positions` | the versions that the shards do not have yet, and the caches below them |
-//! | `read_ahead` | caching many short ranges by one scan |
-//! | `versions` | reading a key as of a snapshot |
-//! | `holder`, `holding`, `held`, `range_set` | a transaction's or a session's requests for locks, and those granted |
-//! | `timeouts` | a second timeout for locks, while certain names are held |
-//! | `listing` | the lock table, as operators see it |
-//! | `nodes` | the calls that every node answers |
-//! | `writers` | finding and awaiting the uncommitted writes of others |
-//! | `commit` | having a commit written, and finding out what became of it |
-//! | `batch`, `lanes` | what a batch of commits writes, and how their order is recorded |
-//! | `staging`, `steps` | writing the rows of a large transaction |
-//! | `client` | what this node has open, and the heartbeats that keep it alive |
-//! | `route` | the election of the manager, and the way to it |
-//! | `message`, `layout` | the formats of calls and of stored records |
-//! | `feed` | reading and trimming the change feed |
-//! | `queue` | messages that commit with a transaction, in the order of the commits |
+//! | `types`, `options`, `signal`, `range_set` | what all others share |
+//! | `layout` | what is stored: versions, undo blocks, the slots of recent batches, the feed and the queues |
+//! | `spill` | the temporary files of a transaction that outgrows its memory |
+//! | `lock` | what a lock covers, and the sets of locks that both sides keep |
+//! | `message` | the calls between the nodes and the manager |
+//! | `staging` | the chunks in which a large transaction waits for its steps |
+//! | `manager` | the elected side: the lock table, the journal, the applier, large steps and the collector |
+//! | `client` | every node's side: [`Store`], [`Session`], [`Transaction`], the tail and the caches |
 //! | `restore` | how a restore replaces the manager |
-//! | `manager` | the lock table, the journal, the applier, the head, and the collection of old versions |
-//! | `previous` | running beside nodes of 0.2 |
 
-mod batch;
-mod branch;
-mod buffer;
 mod client;
-mod commit;
-mod events;
-mod feed;
-mod fragments;
-mod held;
-mod holder;
-mod holding;
-mod lanes;
 mod layout;
-mod listing;
+mod lock;
 mod manager;
 mod message;
-mod nodes;
 mod options;
-mod positions;
-mod previous;
-mod queue;
 mod range_set;
-mod read_ahead;
 pub mod restore;
-mod route;
-mod scan;
-mod session;
 mod signal;
-mod snapshots;
 mod spill;
 mod staging;
-mod store;
-mod stored_rows;
-mod tail;
-mod timeouts;
-mod transaction;
 mod types;
-mod undo;
-mod versions;
-mod writers;
 
 pub use base::KeyRange;
-pub use branch::Branch;
-pub use buffer::Savepoint;
-pub use events::{EncodedEvents, EventEncoder, Events};
-pub use feed::FeedEntry;
-pub use fragments::{Part, Pieces, STEP_TIME_MAX, Shard, Step};
-pub use listing::{Lock, LockHolder, LockList, LockObject, LockWait};
+pub use client::{
+    Branch, EncodedEvents, EventEncoder, Events, NamedLock, Part, Pieces, STEP_TIME_MAX, Savepoint,
+    Scan, Session, Shard, Step, Store, Transaction, Writers,
+};
+pub use layout::feed::FeedEntry;
+pub use layout::queue::{Position, Queue};
+pub use lock::listing::{Lock, LockHolder, LockList, LockObject, LockWait};
+pub use manager::QueueWatch;
 pub use options::Options;
-pub use queue::{Position, Queue, QueueWatch};
-pub use scan::Scan;
-pub use session::{NamedLock, Session};
 pub use spill::Multimap;
-pub use store::Store;
-pub use transaction::Transaction;
 pub use types::{
     Committed, Direction, EVENT_BYTES_MAX, Error, Isolation, KEPT_BYTES_MAX, KEY_BYTES_MAX, Locked,
     Mode, Snapshot, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,
 };
-pub use writers::Writers;
 
 /// The result of a call to the store.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -79,10 +79,6 @@ impl Options {
         2 * self.step_bytes
     }
 
-    pub(crate) fn event_chunks_in_write(&self) -> u64 {
-        self.chunk_bytes().div_ceil(crate::feed::CHUNK_BYTES) as u64
-    }
-
     /// The time between heartbeats, and the longest that the manager keeps a call waiting.
     pub(crate) fn tick(&self) -> Duration {
         self.client_timeout / 10

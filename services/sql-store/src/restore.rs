@@ -3,10 +3,10 @@
 //! Such a store may have a manager, and the nodes may have cached that keys do not exist. The
 //! restore therefore gives the head a new epoch, which replaces the manager, and a timestamp that
 //! no node has seen, which empties the caches. It also advances the head over the batches that are
-//! committed in the backup's lanes, so that the restored feed ends at a known place.
+//! committed in the backup's slots, so that the restored feed ends at a known place.
 
 use crate::Options;
-use crate::lanes::{self, LANES, Lane, Recovered};
+use crate::layout::slots::{self, Recovered, SLOTS, Slot};
 use crate::layout::{
     self, BATCHES, Decoded, FEED_START, Field, HEAD, Head, TENURE, Tenure, Version,
 };
@@ -29,7 +29,7 @@ pub const FENCE: Fence = Fence {
 pub fn is_bookkeeping(row: &[u8], own: &[u8]) -> bool {
     [HEAD, TENURE, FEED_START].iter().any(|key| key.as_bytes() == row)
         || row == layout::data_key(own)
-        || lanes::is_key(row)
+        || slots::is_key(row)
         || row.starts_with(&layout::numbered(BATCHES, &[1]))
 }
 
@@ -69,8 +69,8 @@ pub fn published(snapshot: &mut dyn Snapshot) -> Result<u64, Failed> {
     let Head { applied, issued, .. } = head.map_err(unreadable)?.unwrap_or_default();
     let mut last = applied.timestamp;
     while issued.is_some()
-        && let Some((_, lane)) = snapshot.scan(&BUCKET, &lanes::key(last + 1), 1)?.pop()
-        && Lane::decode(lane).map_err(unreadable)?.timestamp == last + 1
+        && let Some((_, slot)) = snapshot.scan(&BUCKET, &slots::key(last + 1), 1)?.pop()
+        && Slot::decode(slot).map_err(unreadable)?.timestamp == last + 1
     {
         last += 1;
     }
@@ -87,7 +87,7 @@ fn raise(cluster: &[Row], backup: &[Row]) -> Decoded<Vec<Row>> {
     // stay behind their gap until it has rolled them back.
     let is_finished = head.pending.is_none() && head.reserved.is_empty() && abandoned.is_empty();
     if !backup.is_empty() && is_finished {
-        head.applied.timestamp = head.applied.timestamp.max(own.applied.timestamp + LANES + 1);
+        head.applied.timestamp = head.applied.timestamp.max(own.applied.timestamp + SLOTS + 1);
     }
     head.epoch = head.epoch.max(own.epoch) + 1;
     let tenure: Tenure = find(backup, TENURE)?.or(find(cluster, TENURE)?).unwrap_or_default();
@@ -100,9 +100,9 @@ fn raise(cluster: &[Row], backup: &[Row]) -> Decoded<Vec<Row>> {
 }
 
 fn recover(head: &mut Head, backup: &[Row]) -> Decoded<Recovered> {
-    let stored = backup.iter().filter(|row| lanes::is_key(&row.0));
-    let stored = stored.map(|row| Lane::decode(row.1.clone())).collect::<Decoded<_>>()?;
-    Ok(lanes::recover(head, stored))
+    let stored = backup.iter().filter(|row| slots::is_key(&row.0));
+    let stored = stored.map(|row| Slot::decode(row.1.clone())).collect::<Decoded<_>>()?;
+    Ok(slots::recover(head, stored))
 }
 
 fn find<T: Field>(rows: &[Row], key: &str) -> Decoded<Option<T>> {

@@ -1,11 +1,12 @@
 //! Makes the body of a commit. That of a large transaction is *staged*: it is written into the
 //! bucket in chunks, which have no effect until it commits.
 
-use crate::buffer::{fits, size};
-use crate::feed::CHUNK_BYTES;
+use crate::layout::feed::CHUNK_BYTES;
+use crate::layout::queue;
 use crate::layout::{self, Field, HolderId, KeyWrite, Staged};
+use crate::layout::{fits, size};
 use crate::message::Body;
-use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result, queue};
+use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result};
 use bytes::{Bytes, BytesMut};
 use handle::db::Database;
 

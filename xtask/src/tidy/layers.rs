@@ -11,7 +11,7 @@ struct Layered {
     layers: &'static [&'static str],
 }
 
-const FOLDERS: [Layered; 6] = [
+const FOLDERS: &[Layered] = &[
     Layered {
         root: "crates/state/src/",
         prefix: "crate::",
@@ -85,6 +85,24 @@ const FOLDERS: [Layered; 6] = [
             "snapshot",
             "store",
             "open",
+        ],
+    },
+    Layered {
+        root: "services/sql-store/src/",
+        prefix: "crate::",
+        layers: &[
+            "types",
+            "options",
+            "signal",
+            "range_set",
+            "layout",
+            "spill",
+            "lock",
+            "message",
+            "staging",
+            "manager",
+            "client",
+            "restore",
         ],
     },
     Layered {
@@ -167,7 +185,7 @@ const FOLDERS: [Layered; 6] = [
 pub fn check(sources: &[Source]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for source in sources.iter().filter(|source| source.is_rust()) {
-        for folder in &FOLDERS {
+        for folder in FOLDERS {
             let path = source.path.strip_prefix(folder.root);
             if let Some(path) = path.filter(|path| !["lib.rs", "mod.rs"].contains(path)) {
                 folder.check(source, path, &mut problems);

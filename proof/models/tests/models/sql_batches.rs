@@ -1,4 +1,4 @@
-//! A model of the lanes in `docs/design/sql-transactions.md`. It lets several batches be written at
+//! A model of the slots in `docs/design/sql-transactions.md`. It lets several batches be written at
 //! once, as nodes of 0.2 do. The journal, which writes one at a time, is a special case.
 //!
 //! It describes the design and does not run the shipped code. A step of the model is one request.
@@ -9,7 +9,7 @@ use stateright::{Checker, Model, Property};
 use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS: usize = 3;
-const LANES: usize = 2;
+const SLOTS: usize = 2;
 const BATCHES: u8 = 3;
 /// Each batch writes one of these sets of keys.
 const WRITES: [&[usize]; 2] = [&[0, 1], &[2]];
@@ -18,9 +18,9 @@ const WRITES: [&[usize]; 2] = [&[0, 1], &[2]];
 enum Bug {
     PublishesPastAnUnfinishedBatch,
     GivesUpABatchWithoutFencingIt,
-    ReusesALaneBeforeTheHeadHasPassed,
-    SuccessorDoesNotFenceTheLanes,
-    SuccessorIgnoresTheLanes,
+    ReusesASlotBeforeTheHeadHasPassed,
+    SuccessorDoesNotFenceTheSlots,
+    SuccessorIgnoresTheSlots,
     SuccessorDoesNotRollBack,
     ReplacedManagerWritesTheHead,
 }
@@ -34,7 +34,7 @@ struct Batch {
     id: u8,
     timestamp: u8,
     writes: usize,
-    /// The version of the lane on which its write is conditional.
+    /// The version of the slot on which its write is conditional.
     expected: u8,
 }
 
@@ -43,8 +43,8 @@ struct Manager {
     published: u8,
     /// The head, as it knows it.
     stored: u8,
-    versions: [u8; LANES],
-    /// The batches that are not published, each with what its lane is known to hold. They keep
+    versions: [u8; SLOTS],
+    /// The batches that are not published, each with what its slot is known to hold. They keep
     /// their locks.
     issued: Vec<(Batch, Option<Batch>)>,
 }
@@ -57,14 +57,14 @@ struct State {
     /// The timestamp and the value of each key.
     newest: [(u8, u8); KEYS],
     undo: BTreeMap<(usize, u8), (u8, u8)>,
-    /// The version and the last batch of each lane.
-    lanes: [(u8, Batch); LANES],
+    /// The version and the last batch of each slot.
+    slots: [(u8, Batch); SLOTS],
     head: u8,
     /// The batches whose writes may still happen.
     writers: BTreeSet<Batch>,
     /// The last one is current.
     managers: Vec<Manager>,
-    /// Whether it has yet to fence the lanes, and the batches that it has yet to roll back.
+    /// Whether it has yet to fence the slots, and the batches that it has yet to roll back.
     recovery: (bool, Vec<Batch>),
     batches: u8,
 }
@@ -88,14 +88,14 @@ enum Step {
         manager: usize,
     },
     TakeOver,
-    FenceLanes,
+    FenceSlots,
     RollBack,
 }
 
 struct Store(Option<Bug>);
 
-fn lane(timestamp: u8) -> usize {
-    timestamp as usize % LANES
+fn slot(timestamp: u8) -> usize {
+    timestamp as usize % SLOTS
 }
 
 impl State {
@@ -103,9 +103,9 @@ impl State {
         self.recovery.0 || !self.recovery.1.is_empty()
     }
 
-    /// Writes a batch, if its lane has the expected version.
+    /// Writes a batch, if its slot has the expected version.
     fn write(&mut self, batch: Batch) {
-        let (version, last) = &mut self.lanes[lane(batch.timestamp)];
+        let (version, last) = &mut self.slots[slot(batch.timestamp)];
         if *version != batch.expected {
             return;
         }
@@ -148,15 +148,15 @@ impl Store {
 
     fn steps_of(&self, state: &State, manager: usize, steps: &mut Vec<Step>) {
         let Manager { published, stored, issued, .. } = &state.managers[manager];
-        let is_behind = usize::from(published - stored) + issued.len() >= LANES;
-        let may_reuse = issued.len() < LANES && self.has(Bug::ReusesALaneBeforeTheHeadHasPassed);
+        let is_behind = usize::from(published - stored) + issued.len() >= SLOTS;
+        let may_reuse = issued.len() < SLOTS && self.has(Bug::ReusesASlotBeforeTheHeadHasPassed);
         if state.batches < BATCHES && (!is_behind || may_reuse) {
             let is_free = |writes: &usize| issued.iter().all(|(it, _)| it.writes != *writes);
             steps.extend((0..2).filter(is_free).map(|writes| Step::Begin { manager, writes }));
         }
         let unfinished = (0..issued.len()).filter(|place| issued[*place].1.is_none());
         steps.extend(unfinished.map(|place| Step::Finish { manager, place }));
-        let looked_at = if self.has(Bug::PublishesPastAnUnfinishedBatch) { LANES } else { 1 };
+        let looked_at = if self.has(Bug::PublishesPastAnUnfinishedBatch) { SLOTS } else { 1 };
         if issued.iter().take(looked_at).any(|(_, found)| found.is_some()) {
             steps.push(Step::Publish { manager });
         }
@@ -168,7 +168,7 @@ impl Store {
 
     fn finish(&self, state: &mut State, manager: usize, place: usize) -> Option<()> {
         let batch = state.managers[manager].issued[place].0;
-        let (empty, before) = (Batch { id: 0, ..batch }, state.lanes[lane(batch.timestamp)]);
+        let (empty, before) = (Batch { id: 0, ..batch }, state.slots[slot(batch.timestamp)]);
         if !self.has(Bug::GivesUpABatchWithoutFencingIt) {
             state.write(empty);
         }
@@ -179,23 +179,23 @@ impl Store {
             _ => return None,
         };
         let version =
-            batch.expected + u8::from(state.lanes[lane(batch.timestamp)].0 > batch.expected);
+            batch.expected + u8::from(state.slots[slot(batch.timestamp)].0 > batch.expected);
         let manager = &mut state.managers[manager];
-        (manager.issued[place].1, manager.versions[lane(batch.timestamp)]) = (Some(found), version);
+        (manager.issued[place].1, manager.versions[slot(batch.timestamp)]) = (Some(found), version);
         Some(())
     }
 
-    fn fence_lanes(&self, state: &mut State) {
-        let bump = u8::from(!self.has(Bug::SuccessorDoesNotFenceTheLanes));
-        state.lanes.iter_mut().for_each(|(version, _)| *version += bump);
-        while let last = state.lanes[lane(state.head + 1)].1
+    fn fence_slots(&self, state: &mut State) {
+        let bump = u8::from(!self.has(Bug::SuccessorDoesNotFenceTheSlots));
+        state.slots.iter_mut().for_each(|(version, _)| *version += bump);
+        while let last = state.slots[slot(state.head + 1)].1
             && last.timestamp == state.head + 1
-            && !self.has(Bug::SuccessorIgnoresTheLanes)
+            && !self.has(Bug::SuccessorIgnoresTheSlots)
         {
             state.head += 1;
             state.show(last);
         }
-        let later = state.lanes.iter().map(|it| it.1).filter(|it| it.timestamp > state.head);
+        let later = state.slots.iter().map(|it| it.1).filter(|it| it.timestamp > state.head);
         let abandoned = later.filter(|_| !self.has(Bug::SuccessorDoesNotRollBack));
         state.recovery = (false, abandoned.collect());
     }
@@ -216,7 +216,7 @@ impl Model for Store {
             self.steps_of(state, manager, steps);
         }
         steps.extend((state.managers.len() < 2).then_some(Step::TakeOver));
-        steps.extend(state.recovery.0.then_some(Step::FenceLanes));
+        steps.extend(state.recovery.0.then_some(Step::FenceSlots));
         steps.extend(state.recovery.1.first().map(|_| Step::RollBack));
     }
 
@@ -227,7 +227,7 @@ impl Model for Store {
                 let manager = &mut state.managers[manager];
                 let last = manager.issued.last().map_or(0, |(it, _)| it.timestamp);
                 let timestamp = last.max(manager.published) + 1;
-                let expected = manager.versions[lane(timestamp)];
+                let expected = manager.versions[slot(timestamp)];
                 state.batches += 1;
                 let batch = Batch { id: state.batches, timestamp, writes, expected };
                 manager.issued.push((batch, None));
@@ -253,18 +253,18 @@ impl Model for Store {
                 state.managers.push(Manager::default());
                 state.recovery.0 = true;
             }
-            Step::FenceLanes => self.fence_lanes(&mut state),
+            Step::FenceSlots => self.fence_slots(&mut state),
             Step::RollBack => {
                 let batch = state.recovery.1.pop()?;
                 for key in WRITES[batch.writes].iter().filter(|_| batch.id > 0) {
                     state.newest[*key] = state.undo.remove(&(*key, batch.timestamp))?;
                 }
-                let (version, last) = &mut state.lanes[lane(batch.timestamp)];
+                let (version, last) = &mut state.slots[slot(batch.timestamp)];
                 (*version, *last) = (*version + 1, Batch::default());
             }
         }
         if before.is_recovering() && !state.is_recovering() {
-            let (head, versions) = (state.head, state.lanes.map(|(version, _)| version));
+            let (head, versions) = (state.head, state.slots.map(|(version, _)| version));
             *state.managers.last_mut()? =
                 Manager { published: head, stored: head, versions, issued: Vec::new() };
         }
@@ -303,9 +303,9 @@ fn the_checker_finds_deliberate_bugs() {
     for (bug, rule) in [
         (Bug::PublishesPastAnUnfinishedBatch, RULE),
         (Bug::GivesUpABatchWithoutFencingIt, RULE),
-        (Bug::ReusesALaneBeforeTheHeadHasPassed, RULE),
-        (Bug::SuccessorDoesNotFenceTheLanes, RULE),
-        (Bug::SuccessorIgnoresTheLanes, RULE),
+        (Bug::ReusesASlotBeforeTheHeadHasPassed, RULE),
+        (Bug::SuccessorDoesNotFenceTheSlots, RULE),
+        (Bug::SuccessorIgnoresTheSlots, RULE),
         (Bug::SuccessorDoesNotRollBack, RULE),
         (Bug::ReplacedManagerWritesTheHead, HEAD_RULE),
     ] {

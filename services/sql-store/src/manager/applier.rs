@@ -16,12 +16,13 @@
 use super::fences::Fences;
 use super::redo::{Redo, RedoLog};
 use super::{Manager, State, change_tenure};
-use crate::batch::{Batch, replaced_versions};
+use crate::layout::VERSION_BYTES;
+use crate::layout::batch::{Batch, replaced_versions};
+use crate::layout::positions::Positions;
+use crate::layout::slots;
 use crate::layout::{self, Applied, BATCHES, BUCKET, Field, KeyWrite, Undo, Version};
 use crate::message::CommitRequest;
-use crate::positions::Positions;
-use crate::tail::VERSION_BYTES;
-use crate::{Error, Options, Result, buffer, lanes};
+use crate::{Error, Options, Result};
 use base::KeyRange;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -244,7 +245,7 @@ async fn write_share(
     while done < share.rows.len() {
         let mut bytes = 0;
         let fitting = share.rows[done..].iter().take(KEYS_IN_WRITE).take_while(|row| {
-            bytes += buffer::size(row);
+            bytes += layout::size(row);
             bytes <= options.step_bytes
         });
         let part = done..done + fitting.count().max(1);
@@ -298,7 +299,7 @@ fn unapplied_bytes(redo: &RedoLog, until: u64) -> Result<usize> {
     for batch in redo.between(redo.applied().least(), until) {
         let rows = batch.decode()?.into_iter();
         let rows = rows.filter(|(key, _)| redo.applied().of(key) < batch.timestamp);
-        bytes += rows.map(|row| VERSION_BYTES + buffer::size(&row)).sum::<usize>();
+        bytes += rows.map(|row| VERSION_BYTES + layout::size(&row)).sum::<usize>();
     }
     Ok(bytes)
 }
@@ -308,7 +309,7 @@ async fn delete_redo(manager: &Manager) -> Result<()> {
     let mut keys = {
         let redo = &manager.state().redo;
         let applied = redo.stored.iter().take_while(|it| **it <= redo.applied().least());
-        Vec::from_iter(applied.map(|timestamp| lanes::redo_key(*timestamp)))
+        Vec::from_iter(applied.map(|timestamp| slots::redo_key(*timestamp)))
     };
     keys.sort_unstable();
     let Some((first, last)) = keys.first().zip(keys.last()) else { return Ok(()) };
@@ -316,7 +317,7 @@ async fn delete_redo(manager: &Manager) -> Result<()> {
     for shard in db.shards(&BUCKET, &Range::between(first, [&last[..], &[0]].concat())).await? {
         let count = rest.partition_point(|key| shard.keys.contains(key));
         for piece in rest.split_off(..count).unwrap_or_default().chunks(KEYS_IN_WRITE) {
-            super::collector::delete_keys(db, piece).await?;
+            layout::delete_keys(db, piece).await?;
         }
     }
     manager.metrics.keys.add(keys.len() as u64);

@@ -8,12 +8,14 @@
 //! The horizon is stored before anything below it is deleted.
 
 use super::{Manager, change_tenure};
-use crate::lanes::{self, Traces};
+use crate::layout::feed;
+use crate::layout::slots::{self, Traces};
+use crate::layout::undo::Replaced;
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, UNDO_BLOCKS, Version,
+    delete_keys,
 };
-use crate::undo::Replaced;
-use crate::{Error, Result, feed};
+use crate::{Error, Result};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::db::{Database, Range};
@@ -134,10 +136,10 @@ async fn collect_blocks(manager: &Manager, horizon: u64) -> Result<()> {
 async fn collect_batches(db: &Database, records: Vec<(Bytes, Bytes)>) -> Result<u64> {
     let mut garbage = Garbage::default();
     for (record_key, record) in records {
-        let BatchRecord { replaced, lanes, .. } = BatchRecord::decode(record)?;
-        let keys = Vec::from_iter(lanes.iter().map(|timestamp| lanes::traces_key(*timestamp)));
+        let BatchRecord { replaced, slots, .. } = BatchRecord::decode(record)?;
+        let keys = Vec::from_iter(slots.iter().map(|timestamp| slots::traces_key(*timestamp)));
         let traces = layout::read_many(db, &keys).await?;
-        for ((timestamp, key), traces) in lanes.into_iter().zip(keys).zip(traces) {
+        for ((timestamp, key), traces) in slots.into_iter().zip(keys).zip(traces) {
             let Some(traces) = traces else { continue };
             garbage.add(db, key, timestamp, Traces::decode(traces)?.replaced).await?;
         }
@@ -229,12 +231,4 @@ async fn delete_page(db: &Database, range: Range) -> Result<Option<Bytes>> {
     let mut keys: Vec<Bytes> = page.into_iter().map(|(key, _)| key).collect();
     delete_keys(db, &keys).await?;
     Ok(keys.pop())
-}
-
-pub async fn delete_keys(db: &Database, keys: &[Bytes]) -> Result<()> {
-    db.transact(|txn| async move {
-        keys.iter().for_each(|key| txn.delete(&BUCKET, key));
-        Ok(())
-    })
-    .await
 }

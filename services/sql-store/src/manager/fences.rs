@@ -9,7 +9,7 @@
 //! A fence is named by the stored range, so a split or a merge in between does not matter. At worst,
 //! one write then spans two shards.
 
-use crate::batch::Batch;
+use crate::layout::batch::Batch;
 use crate::layout::{self, BUCKET, Field};
 use base::KeyRange;
 use bytes::Bytes;

@@ -6,9 +6,10 @@
 
 use super::intervals::Intervals;
 use crate::Mode;
-use crate::held::Held;
 use crate::layout::HolderId;
-use crate::message::{SessionId, Target};
+use crate::lock::LockSet;
+use crate::lock::Target;
+use crate::message::SessionId;
 use base::KeyRange;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,10 +31,10 @@ pub struct Owner {
 pub struct Granted {
     /// By mode.
     indexes: [Index; 2],
-    holders: BTreeMap<HolderId, (Owner, Held)>,
+    holders: BTreeMap<HolderId, (Owner, LockSet)>,
     sessions: BTreeSet<(SessionId, u64)>,
     /// Locks that are released, and are still in the indexes.
-    released: BTreeMap<HolderId, (Owner, Held)>,
+    released: BTreeMap<HolderId, (Owner, LockSet)>,
 }
 
 #[derive(Default)]
@@ -50,7 +51,7 @@ impl Granted {
         }
         let (owner, held) = self.holders.entry(owner.holder).or_insert_with(|| {
             self.sessions.insert((owner.session_id(), owner.holder.number));
-            (owner, Held::default())
+            (owner, LockSet::default())
         });
         let Some((target, replaced)) = held.add(target, mode) else { return };
         for (target, mode) in replaced {
@@ -94,7 +95,7 @@ impl Granted {
         !self.released.is_empty()
     }
 
-    pub fn of(&self, holder: HolderId) -> Option<&Held> {
+    pub fn of(&self, holder: HolderId) -> Option<&LockSet> {
         self.holders.get(&holder).map(|(_, held)| held)
     }
 
@@ -224,7 +225,7 @@ impl Owner {
 }
 
 /// Returns whether all are gone.
-fn remove_some(indexes: &mut [Index; 2], owner: Owner, held: &mut Held) -> bool {
+fn remove_some(indexes: &mut [Index; 2], owner: Owner, held: &mut LockSet) -> bool {
     for (target, mode) in std::iter::from_fn(|| held.pop()).take(LOCKS_IN_SWEEP) {
         indexes[mode as usize].remove(target, owner);
     }

@@ -4,14 +4,16 @@ use super::granted::Owner;
 use super::inherited::{LOCK_BYTES_MAX, StoredLocks};
 use super::locks::LockTable;
 use super::spilled::{Outlines, Wanted};
+use crate::Mode;
 use crate::layout::HolderId;
-use crate::listing::{Listed, Lock, LockHolder, LockWait};
+use crate::lock::Target;
+use crate::lock::branch;
+use crate::lock::listing::{Listed, Lock, LockHolder, LockWait};
+use crate::lock::spilled::Outline;
+use crate::message::nodes::{Report, Reported};
 use crate::message::{
-    BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, NodeState, SessionId, Target, Ticket,
+    BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, NodeState, SessionId, Ticket,
 };
-use crate::nodes::{Report, Reported};
-use crate::spill::locks::Outline;
-use crate::{Mode, branch};
 use base::KeyRange;
 use bytes::Bytes;
 use kit::metrics::Gauge;
@@ -390,7 +392,7 @@ impl Holders {
         }
     }
 
-    pub fn restore_branch(&mut self, name: Bytes, locks: branch::Locks, now: Duration) {
+    pub fn restore_branch(&mut self, name: Bytes, locks: crate::lock::Locks, now: Duration) {
         let owner = self.new_branch(name, now);
         locks.into_iter().for_each(|(target, mode)| self.table.granted.add(owner, target, mode));
     }

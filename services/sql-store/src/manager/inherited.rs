@@ -9,11 +9,10 @@
 use super::Manager;
 use super::roster::ELECTIONS;
 use crate::Result;
-use crate::branch::Locks;
-use crate::layout::{Decoded, Field, Head, HolderId, fields};
+use crate::layout::{Field, Head, HolderId, fields};
+use crate::lock::Locks;
+use crate::lock::spilled::Outline;
 use crate::message::{Claim, CommitRequest};
-use crate::spill::locks::Outline;
-use base::codec::{Reader, Writer};
 use handle::db::{Database, Range};
 use std::collections::BTreeMap;
 
@@ -49,7 +48,7 @@ pub fn discard(db: &Database, holder: HolderId) {
 /// Returns the records of the head's reserved transactions, and deletes the others.
 pub async fn load(db: &Database, head: &Head) -> Result<BTreeMap<HolderId, StoredLocks>> {
     let mut found = BTreeMap::new();
-    // Before the lanes are open, the next commit may have to be applied alone.
+    // Before the slots are open, the next commit may have to be applied alone.
     if head.issued.is_none() {
         return Ok(found);
     }

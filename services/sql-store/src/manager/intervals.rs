@@ -4,7 +4,7 @@
 //! subtree, so a search leaves out the subtrees that end too early (Cormen et al., "Introduction to
 //! Algorithms", on augmenting data structures).
 
-use crate::message::Target;
+use crate::lock::Target;
 use crate::range_set::{ends_after, later_end};
 use base::KeyRange;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Writes the small commits, one batch at a time.
 //!
 //! The commits that arrive during one write form the next batch. They share a timestamp, since their
-//! locks keep their keys apart. A batch is one write to its [lane](crate::lanes), with its events and
+//! locks keep their keys apart. A batch is one write to its [slot](crate::layout::slots), with its events and
 //! a *redo record* of its rows. Once that is durable the batch is published: its rows join the
 //! [tail](super::redo), its locks are released and its callers get their answers.
 //!
@@ -11,18 +11,18 @@
 use super::redo::Redo;
 use super::{Manager, State, applier};
 use crate::Options;
-use crate::batch::{Batch, STEPS_IN_BATCH, replaced_versions};
-use crate::lanes::{self, COMMITS_IN_BATCH, LANES, Lane};
+use crate::layout::batch::{Batch, STEPS_IN_BATCH, replaced_versions};
+use crate::layout::slots::{self, COMMITS_IN_BATCH, SLOTS, Slot};
 use crate::layout::{self, BATCHES, BUCKET, Field, KeyWrite, TENURE, Tenure};
-use crate::message::{Reply, Submission};
+use crate::message::{CommitRequest, Reply, Submission};
 use bytes::Bytes;
 use handle::db::{self, ClusterVersion, Version};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The head is written once it is so many batches behind, before the lanes are used up.
-const BATCHES_BEHIND: usize = LANES as usize * 3 / 4;
+/// The head is written once it is so many batches behind, before the slots are used up.
+const BATCHES_BEHIND: usize = SLOTS as usize * 3 / 4;
 
 /// What the journal shares with the rest of the manager.
 #[derive(Default)]
@@ -31,7 +31,7 @@ pub struct Journal {
     /// The timestamps of large transactions that are not published.
     pub reserved: BTreeSet<u64>,
     /// The batches that are published, and that the stored head has not passed.
-    pub unstored: Vec<Lane>,
+    pub unstored: Vec<Slot>,
     /// The counters that the next batch must carry.
     pub changed_counters: BTreeSet<Bytes>,
 }
@@ -53,7 +53,7 @@ enum Failure {
 
 /// A batch with a timestamp.
 struct Attempt {
-    lane: Lane,
+    slot: Slot,
     /// Its writes, apart from those for its rows.
     batch: Batch,
     rows: Vec<KeyWrite>,
@@ -67,7 +67,7 @@ impl Journal {
     }
 }
 
-/// Runs until the manager has been replaced. `versions` are those of the lanes' keys.
+/// Runs until the manager has been replaced. `versions` are those of the slots' keys.
 pub async fn run(manager: Arc<Manager>, mut versions: Vec<Version>) {
     loop {
         manager.journal_due.notified().await;
@@ -81,7 +81,7 @@ pub async fn run(manager: Arc<Manager>, mut versions: Vec<Version>) {
                 manager.expire_commits();
                 continue;
             };
-            let version = &mut versions[lanes::of(attempt.lane.timestamp)];
+            let version = &mut versions[slots::of(attempt.slot.timestamp)];
             match write(&manager, &attempt, *version).await {
                 Ok(new) => {
                     *version = new;
@@ -112,7 +112,7 @@ fn begin(manager: &Manager, time_ms: u64) -> Option<(Vec<Queued>, Attempt)> {
     let (mut state, Options { step_bytes, tail_bytes, .. }) = (manager.state(), &manager.options);
     let State { journal, applied, redo, applier, counters, .. } = &mut *state;
     let timestamp = applied.timestamp + 1;
-    if journal.unstored.len() == LANES as usize
+    if journal.unstored.len() == SLOTS as usize
         || journal.reserved.contains(&timestamp)
         || redo.pending_bytes() >= *tail_bytes
     {
@@ -139,19 +139,19 @@ fn begin(manager: &Manager, time_ms: u64) -> Option<(Vec<Queued>, Attempt)> {
 
     let mut batch = Batch::default();
     let requests = commits.iter().map(|queued| &queued.submission.commit);
-    let (rows, summaries) = batch.add_commits(requests, timestamp);
-    let lane = Lane { timestamp, time_ms, commits: summaries, counters };
+    let (rows, summaries) = CommitRequest::add_all(&mut batch, requests, timestamp);
+    let slot = Slot { timestamp, time_ms, commits: summaries, counters };
     let redo = Redo::new(timestamp, &rows);
-    batch.set(lanes::key(timestamp), &lane);
+    batch.set(slots::key(timestamp), &slot);
     if defers_rows {
-        batch.writes.push((lanes::redo_key(timestamp), Some(redo.rows.clone())));
+        batch.writes.push((slots::redo_key(timestamp), Some(redo.rows.clone())));
     }
-    Some((commits, Attempt { lane, batch, rows, redo, defers_rows }))
+    Some((commits, Attempt { slot, batch, rows, redo, defers_rows }))
 }
 
-/// Writes a batch at most once, and finds out whether it has. Returns the new version of its lane.
+/// Writes a batch at most once, and finds out whether it has. Returns the new version of its slot.
 async fn write(manager: &Manager, attempt: &Attempt, version: Version) -> Result<Version, Failure> {
-    let (db, key, mut in_doubt) = (&manager.db, lanes::key(attempt.lane.timestamp), false);
+    let (db, key, mut in_doubt) = (&manager.db, slots::key(attempt.slot.timestamp), false);
     loop {
         let expected = vec![(key.clone(), version)];
         let result = match attempt.defers_rows {
@@ -161,7 +161,7 @@ async fn write(manager: &Manager, attempt: &Attempt, version: Version) -> Result
         match result {
             Ok(version) => return Ok(version),
             Err(db::Error::Conflict) => {
-                if let Some(version) = Box::pin(read_back(manager, &attempt.lane)).await? {
+                if let Some(version) = Box::pin(read_back(manager, &attempt.slot)).await? {
                     return Ok(version);
                 }
             }
@@ -176,12 +176,12 @@ async fn write(manager: &Manager, attempt: &Attempt, version: Version) -> Result
 /// Writes the rows too, with the versions that they replace.
 async fn write_with_rows(
     manager: &Manager,
-    Attempt { lane, batch, rows, .. }: &Attempt,
+    Attempt { slot, batch, rows, .. }: &Attempt,
     mut expected: Vec<(Bytes, Version)>,
 ) -> Result<Version, db::Error> {
-    let (db, timestamp, mut more) = (&manager.db, lane.timestamp, Batch::default());
+    let (db, timestamp, mut more) = (&manager.db, slot.timestamp, Batch::default());
     if timestamp == 1 {
-        // A restore replaces the manager of an empty store without writing its lanes.
+        // A restore replaces the manager of an empty store without writing its slots.
         let tenure = db.get(&BUCKET, TENURE).await?.ok_or(db::Error::Conflict)?;
         Tenure::decode(tenure.value)
             .ok()
@@ -199,38 +199,38 @@ async fn write_with_rows(
         .await
 }
 
-/// The version of a lane, if it is known to have this batch.
-async fn read_back(manager: &Manager, lane: &Lane) -> Result<Option<Version>, Failure> {
-    let keys = [TENURE.into(), lanes::key(lane.timestamp)];
+/// The version of a slot, if it is known to have this batch.
+async fn read_back(manager: &Manager, slot: &Slot) -> Result<Option<Version>, Failure> {
+    let keys = [TENURE.into(), slots::key(slot.timestamp)];
     let Ok(mut found) = manager.db.get_many(&BUCKET, keys).await else { return Ok(None) };
     let (stored, tenure) = (found.pop().flatten(), found.pop().flatten());
     let tenure = tenure.and_then(|it| Tenure::decode(it.value).ok());
     // A version that a successor has left must not be used.
     tenure.filter(|tenure| tenure.epoch == manager.epoch).ok_or(Failure::Replaced)?;
-    Ok(stored.filter(|it| it.value == lane.encode()).map(|it| it.version))
+    Ok(stored.filter(|it| it.value == slot.encode()).map(|it| it.version))
 }
 
 fn publish(manager: &Manager, commits: Vec<Queued>, attempt: Attempt) {
-    let Attempt { lane, batch, rows, redo, defers_rows } = attempt;
+    let Attempt { slot, batch, rows, redo, defers_rows } = attempt;
     let (now, metrics, mut state) = (manager.db.now(), &manager.metrics, manager.state());
-    assert_eq!(lane.timestamp, state.applied.timestamp + 1, "batches are published in order");
+    assert_eq!(slot.timestamp, state.applied.timestamp + 1, "batches are published in order");
     let was_idle = state.redo.pending_bytes() == 0;
-    state.applied.timestamp = lane.timestamp;
+    state.applied.timestamp = slot.timestamp;
     state.redo.push(redo);
-    state.redo.stored.extend(defers_rows.then_some(lane.timestamp));
-    for (summary, Queued { submission, .. }) in lane.commits.iter().zip(commits) {
+    state.redo.stored.extend(defers_rows.then_some(slot.timestamp));
+    for (summary, Queued { submission, .. }) in slot.commits.iter().zip(commits) {
         let committed = summary.apply(&mut state.applied);
         state.answer(submission.commit, Reply::Committed(committed), now);
     }
     metrics.batches.add(1);
     metrics.written_batches.add(1);
-    metrics.commits.add(lane.commits.len() as u64);
+    metrics.commits.add(slot.commits.len() as u64);
     metrics.keys.add((batch.writes.len() + if defers_rows { 0 } else { rows.len() }) as u64);
     if !batch.queues.is_empty() {
         state.filled.names.extend(batch.queues);
         manager.queue_filled.notify_one();
     }
-    state.journal.unstored.push(lane);
+    state.journal.unstored.push(slot);
     if state.journal.unstored.len() == 1 || state.wants_head || state.journal.is_head_due() {
         manager.head_due.notify_one();
     }
@@ -244,7 +244,7 @@ fn publish(manager: &Manager, commits: Vec<Queued>, attempt: Attempt) {
 fn retry(manager: &Manager, commits: Vec<Queued>, attempt: Attempt, error: db::Error) {
     let (now, mut state) = (manager.db.now(), manager.state());
     manager.metrics.fenced.add(1);
-    state.journal.changed_counters.extend(attempt.lane.counters.into_iter().map(|(name, _)| name));
+    state.journal.changed_counters.extend(attempt.slot.counters.into_iter().map(|(name, _)| name));
     let may_pass = !error.is_disk_full() && !manager.db.is_cut_off();
     for queued in commits.into_iter().rev() {
         match &error {

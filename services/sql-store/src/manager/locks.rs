@@ -9,7 +9,8 @@
 
 use super::granted::{Granted, Owner};
 use crate::layout::HolderId;
-use crate::message::{LockOutcome, OnConflict, SessionId, Target};
+use crate::lock::Target;
+use crate::message::{LockOutcome, OnConflict, SessionId};
 use crate::{Direction, Mode};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

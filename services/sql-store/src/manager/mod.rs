@@ -1,14 +1,14 @@
 //! The transaction manager. It hands out snapshots, locks, ids and timestamps from memory, and
 //! writes the commits.
 //!
-//! A manager begins by raising the epoch in the bucket and fencing the lanes, after which no write
+//! A manager begins by raising the epoch in the bucket and fencing the slots, after which no write
 //! that its predecessor has begun or allowed can succeed. It then reads the redo records, takes over
 //! the large transactions that were left half applied and the locks that the nodes report, and waits
 //! until its predecessor's lease has ended.
 //! Safety rests on this, not on the election.
 
 mod applier;
-pub mod collector;
+mod collector;
 mod commits;
 mod expiry;
 mod fences;
@@ -22,25 +22,29 @@ mod locks;
 mod metrics;
 mod outcomes;
 mod pending;
+mod queue_watch;
 mod reclaim;
 mod recovery;
 mod redo;
 mod roster;
 mod spilled;
 mod steps;
+mod stored_rows;
 mod succession;
 mod writer;
 
 pub use metrics::Metrics;
+pub use queue_watch::QueueWatch;
 
 use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
+use crate::lock::Target;
+use crate::message::previous;
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, NodeState, OnConflict, Reading,
-    Reply, Request, SessionId, Target,
+    Reply, Request, SessionId,
 };
-use crate::queue::Filled;
 use crate::signal::Stop;
-use crate::{Error, Mode, Options, Result, Snapshot, locked, previous};
+use crate::{Error, Mode, Options, Result, Snapshot, locked};
 use applier::Applier;
 use base::KeyRange;
 use bytes::Bytes;
@@ -51,6 +55,7 @@ use journal::{Journal, Queued};
 use kit::resources::tasks::contain;
 use kit::restore::UNFINISHED;
 use large::Large;
+use queue_watch::Filled;
 use redo::RedoLog;
 use roster::Roster;
 use spilled::Wanted;
@@ -67,7 +72,7 @@ pub struct Manager {
     metrics: Metrics,
     epoch: u64,
     state: Mutex<State>,
-    /// Held while the lease is renewed, so that one read serves all waiting calls.
+    /// LockSet while the lease is renewed, so that one read serves all waiting calls.
     renewing: tokio::sync::Mutex<()>,
     /// Limits the chunks of large transactions that are being written.
     turns: Semaphore,
@@ -76,7 +81,7 @@ pub struct Manager {
     head_stored: Notify,
     journal_due: Notify,
     applier_due: Notify,
-    /// Held during a write that publishes a timestamp.
+    /// LockSet during a write that publishes a timestamp.
     publishing: tokio::sync::Mutex<()>,
     commit_applied: Notify,
     /// Wakes the watch of the queues.
@@ -178,15 +183,15 @@ impl Manager {
         let mut writer = writer::Writer::new(Arc::clone(&manager), head);
         let (mut reports, all_reported) = reclaim::gather(&manager, peers.as_ref()).await;
         writer.finish_unprotected(&unpublished).await.map_err(|_| replaced())?;
-        let lanes = recovery::versions(&db, manager.epoch).await?;
+        let slots = recovery::versions(&db, manager.epoch).await?;
         for report in &mut reports {
             report.holders.retain(|it| !unpublished.contains_key(&it.claim.holder));
         }
         if manager.epoch == 1 {
             roster.store(&db).await?;
         } else {
-            let recent = manager.state().redo.with_prefix(&crate::branch::locks_prefix())?;
-            for (name, locks) in crate::branch::stored_locks(&db, recent).await? {
+            let recent = manager.state().redo.with_prefix(&crate::lock::branch::locks_prefix())?;
+            for (name, locks) in crate::lock::branch::stored_locks(&db, recent).await? {
                 manager.state().holders.restore_branch(name, locks, db.now());
             }
             reclaim::restore(&manager, &mut roster, reports).await?;
@@ -195,7 +200,7 @@ impl Manager {
         writer.inherit(unpublished);
         manager.announce_lease();
         manager.spawn("sql-writer", writer.run());
-        manager.spawn("sql-journal", journal::run(Arc::clone(&manager), lanes));
+        manager.spawn("sql-journal", journal::run(Arc::clone(&manager), slots));
         let awaits_nodes = manager.epoch > 1 && !all_reported;
         if manager.epoch > 1 {
             let Options { client_timeout, resolve_timeout, .. } = manager.options;

@@ -2,7 +2,7 @@
 //! chunks are applied before any other commit, together with the head.
 
 use super::writer::{Failure, Replaced, Writer};
-use crate::batch::{Batch, replaced_versions};
+use crate::layout::batch::{Batch, replaced_versions};
 use crate::layout::{self, BUCKET, FEED, FeedChunk, Field, Head, KeyWrite, Pending, Staged};
 use bytes::Bytes;
 

@@ -9,7 +9,7 @@ use super::granted::{Granted, Owner};
 use super::outcomes;
 use super::roster::Roster;
 use crate::Result;
-use crate::nodes::{self, NodeRequest, Report, Reported};
+use crate::message::nodes::{self, NodeRequest, Report, Reported};
 use handle::peers::Peers;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,10 @@
-//! Takes over the [lanes](crate::lanes) of earlier managers.
+//! Takes over the [slots](crate::layout::slots) of earlier managers.
 //!
-//! Writing every lane again fences the batches that are still under way. The same write advances
+//! Writing every slot again fences the batches that are still under way. The same write advances
 //! the head over those that are committed. Those that 0.2 left behind a gap are rolled back.
 
 use super::replaced;
-use crate::lanes::{self, Lane, Recovered, Traces};
+use crate::layout::slots::{self, Recovered, Slot, Traces};
 use crate::layout::{self, BUCKET, Field, HEAD, Head, TENURE, Tenure};
 use crate::{Error, Result};
 use bytes::Bytes;
@@ -13,31 +13,31 @@ use handle::db::{Database, Transaction, Version};
 /// Returns the head after all committed batches. Call it after raising the epoch.
 pub async fn recover(db: &Database, epoch: u64) -> Result<Head> {
     let (head, abandoned) = db.transact(|txn| fence_all(txn, epoch)).await?;
-    for Lane { timestamp, .. } in abandoned {
+    for Slot { timestamp, .. } in abandoned {
         db.transact(|txn| roll_back(db, txn, epoch, timestamp)).await?;
     }
     Ok(head)
 }
 
-/// The versions of the lanes' keys. They are read together with the epoch, since one that a
+/// The versions of the slots' keys. They are read together with the epoch, since one that a
 /// successor has left would not be fenced.
 pub async fn versions(db: &Database, epoch: u64) -> Result<Vec<Version>> {
-    let mut found = db.get_many(&BUCKET, lanes::keys().chain([TENURE.into()])).await?;
+    let mut found = db.get_many(&BUCKET, slots::keys().chain([TENURE.into()])).await?;
     check_epoch(found.pop().flatten().map(|it| it.value), epoch)?;
-    found.into_iter().map(|lane| lane.map(|it| it.version).ok_or_else(|| missing("lane"))).collect()
+    found.into_iter().map(|slot| slot.map(|it| it.version).ok_or_else(|| missing("slot"))).collect()
 }
 
-async fn fence_all(txn: Transaction, epoch: u64) -> Result<(Head, Vec<Lane>)> {
-    let mut found = txn.get_many(&BUCKET, lanes::keys().chain([HEAD.into()]).collect()).await?;
+async fn fence_all(txn: Transaction, epoch: u64) -> Result<(Head, Vec<Slot>)> {
+    let mut found = txn.get_many(&BUCKET, slots::keys().chain([HEAD.into()]).collect()).await?;
     let head = found.pop().flatten().map(Head::decode).transpose()?;
     let mut head = head.filter(|head| head.epoch == epoch).ok_or_else(replaced)?;
     let mut stored = Vec::new();
-    for (key, lane) in lanes::keys().zip(found) {
-        let lane = lane.ok_or_else(|| missing("lane"))?;
-        txn.set(&BUCKET, key, &lane);
-        stored.push(Lane::decode(lane)?);
+    for (key, slot) in slots::keys().zip(found) {
+        let slot = slot.ok_or_else(|| missing("slot"))?;
+        txn.set(&BUCKET, key, &slot);
+        stored.push(Slot::decode(slot)?);
     }
-    let Recovered { batch, abandoned } = lanes::recover(&mut head, stored);
+    let Recovered { batch, abandoned } = slots::recover(&mut head, stored);
     batch.write_into(&txn);
     txn.set(&BUCKET, HEAD, head.encode());
     Ok((head, abandoned))
@@ -45,7 +45,7 @@ async fn fence_all(txn: Transaction, epoch: u64) -> Result<(Head, Vec<Lane>)> {
 
 /// Nobody else has written its rows, because its locks were never released.
 async fn roll_back(db: &Database, txn: Transaction, epoch: u64, timestamp: u64) -> Result<()> {
-    let keys = vec![TENURE.into(), lanes::traces_key(timestamp), lanes::key(timestamp)];
+    let keys = vec![TENURE.into(), slots::traces_key(timestamp), slots::key(timestamp)];
     let mut found = txn.get_many(&BUCKET, keys).await?.into_iter();
     check_epoch(found.next().flatten(), epoch)?;
     // A fenced batch has none.
@@ -61,8 +61,8 @@ async fn roll_back(db: &Database, txn: Transaction, epoch: u64, timestamp: u64) 
         );
     }
     undo_keys.iter().chain(&traces.created).for_each(|key| txn.delete(&BUCKET, key));
-    txn.delete(&BUCKET, lanes::traces_key(timestamp));
-    txn.set(&BUCKET, lanes::key(timestamp), Lane::default().encode());
+    txn.delete(&BUCKET, slots::traces_key(timestamp));
+    txn.set(&BUCKET, slots::key(timestamp), Slot::default().encode());
     Ok(())
 }
 

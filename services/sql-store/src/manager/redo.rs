@@ -1,14 +1,15 @@
-//! The manager's copy of the [tail](crate::tail): the rows of recent batches, in the order of their
+//! The manager's copy of the [tail](crate::client::tail): the rows of recent batches, in the order of their
 //! timestamps. The nodes' updates and the applier's writes are both made from it.
 //!
 //! It also keeps some batches that the shards have, so that a node which asks seldom need not void
 //! its caches.
 
+use crate::layout::VERSION_BYTES;
+use crate::layout::positions::Positions;
+use crate::layout::slots;
 use crate::layout::{BUCKET, Decoded, Field, KeyWrite};
 use crate::message::Update;
-use crate::positions::Positions;
-use crate::tail::VERSION_BYTES;
-use crate::{Result, Snapshot, lanes};
+use crate::{Result, Snapshot};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use handle::db::{Database, Range};
@@ -29,7 +30,7 @@ pub struct RedoLog {
     attempted: u64,
     /// The weight of the batches after that.
     pending_bytes: usize,
-    /// The timestamps of the redo records in the lanes.
+    /// The timestamps of the redo records in the slots.
     pub stored: VecDeque<u64>,
 }
 
@@ -76,17 +77,17 @@ impl RedoLog {
         }
     }
 
-    /// Reads the redo records. The lanes must be fenced. Records and positions lie beyond what is
-    /// published only if the head or a lane was recovered from an older replica, and are given up.
+    /// Reads the redo records. The slots must be fenced. Records and positions lie beyond what is
+    /// published only if the head or a slot was recovered from an older replica, and are given up.
     pub async fn recover(db: &Database, published: u64, applied: &Positions) -> Result<RedoLog> {
         let applied = applied.at_most(published);
-        let lanes = lanes::redo_ranges().map(|(start, end)| read_lane(db, start, end, &applied));
-        let mut records = try_join_all(lanes).await?.concat();
+        let slots = slots::redo_ranges().map(|(start, end)| read_slot(db, start, end, &applied));
+        let mut records = try_join_all(slots).await?.concat();
         records.sort_unstable_by_key(|(timestamp, _)| *timestamp);
         let mut log = RedoLog { attempted: applied.least(), applied, ..RedoLog::empty(published) };
         for (timestamp, redo) in records {
             if timestamp > published {
-                db.delete(&BUCKET, lanes::redo_key(timestamp)).await?;
+                db.delete(&BUCKET, slots::redo_key(timestamp)).await?;
                 continue;
             }
             log.stored.push_back(timestamp);
@@ -170,8 +171,8 @@ impl RedoLog {
     }
 }
 
-/// The timestamps of a lane's records, each with the rows that the shards may not have.
-async fn read_lane(
+/// The timestamps of a slot's records, each with the rows that the shards may not have.
+async fn read_slot(
     db: &Database,
     start: Bytes,
     end: Bytes,
@@ -182,7 +183,7 @@ async fn read_lane(
         let page = db.range(&BUCKET, &range).await?;
         let is_last = page.len() < PAGE_RECORDS;
         for (key, rows) in page {
-            let timestamp = lanes::redo_timestamp(&key)?;
+            let timestamp = slots::redo_timestamp(&key)?;
             records.push((timestamp, Redo { timestamp, rows, bytes: 0 }.unapplied(applied)?));
             range = range.after(key);
         }

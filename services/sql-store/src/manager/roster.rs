@@ -6,10 +6,9 @@
 //! the next epoch. Restores do not, which revokes everything.
 
 use super::replaced;
-use crate::layout::{BUCKET, Decoded, Field, TENURE, Tenure, fields};
+use crate::layout::{BUCKET, Field, TENURE, Tenure, fields};
 use crate::message::Ticket;
 use crate::{Error, Result};
-use base::codec::{Reader, Writer};
 use handle::db::{Bucket, Database, Transaction};
 
 /// Apart from the rows, since it describes the cluster and not its data.

@@ -1,4 +1,4 @@
-//! Finds the [spilled locks](crate::spill::locks) that a request conflicts with.
+//! Finds the [spilled locks](crate::lock::spilled) that a request conflicts with.
 //!
 //! Their node names one for each target, and the manager puts those back into its table. The request
 //! then waits, fails or closes a cycle as it would if nothing had been spilled. Such a lock stays only
@@ -7,10 +7,11 @@
 use super::{Manager, State};
 use crate::Mode;
 use crate::layout::HolderId;
-use crate::message::{SessionId, Target};
-use crate::nodes::{self, NodeRequest};
+use crate::lock::Target;
+use crate::lock::spilled::Outline;
+use crate::message::SessionId;
+use crate::message::nodes::{self, NodeRequest};
 use crate::range_set::RangeSet;
-use crate::spill::locks::Outline;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 

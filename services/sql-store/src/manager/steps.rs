@@ -11,10 +11,11 @@
 //! the transaction cannot be published, and writing the same step twice does no harm.
 
 use super::Manager;
+use crate::layout::queue;
+use crate::layout::undo::UndoWriter;
 use crate::layout::{self, BUCKET, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version};
-use crate::stored_rows::StoredRows;
-use crate::undo::UndoWriter;
-use crate::{Error, KeyRange, Result, queue};
+use crate::manager::stored_rows::StoredRows;
+use crate::{Error, KeyRange, Result};
 use bytes::Bytes;
 use handle::db::{self, Range, Transaction};
 
@@ -54,7 +55,8 @@ pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -
             messages = steps.write_rows(next).await?;
             next += 1;
         } else {
-            let chunks = next..end.min(next + manager.options.event_chunks_in_write());
+            let count = manager.options.chunk_bytes().div_ceil(crate::layout::feed::CHUNK_BYTES);
+            let chunks = next..end.min(next + count as u64);
             steps.move_events(chunks.clone()).await?;
             next = chunks.end;
         }
@@ -152,7 +154,8 @@ impl Steps<'_> {
 
     async fn write_step(&self, rows: &[Row]) -> Result<()> {
         let (db, fence) = (&self.manager.db, &fence(rows).key);
-        let db::Versioned { value, version } = db.get(&BUCKET, fence).await?.ok_or_else(overtaken)?;
+        let db::Versioned { value, version } =
+            db.get(&BUCKET, fence).await?.ok_or_else(overtaken)?;
         if Version::decode(value)?.timestamp >= self.reserved.timestamp {
             return Err(overtaken());
         }

@@ -11,9 +11,9 @@ use super::journal::Queued;
 use super::large::{self, Large};
 use super::steps::CHUNKS_IN_RECORD;
 use super::{Manager, State, pending};
-use crate::batch::Batch;
-use crate::feed::runs::{Part, Run};
-use crate::lanes::{self, Lane, Summary};
+use crate::layout::batch::Batch;
+use crate::layout::feed::runs::{Part, Run};
+use crate::layout::slots::{self, Slot, Summary};
 use crate::layout::{
     self, BATCHES, BUCKET, Field, HEAD, Head, HolderId, Progress, Reserved, Staged,
 };
@@ -56,7 +56,7 @@ impl Writer {
     ) -> Result<(), Replaced> {
         pending::finish(self).await?;
         if self.head.issued.is_none() {
-            self.open_lanes().await?;
+            self.open_slots().await?;
         }
         while self.head.reserved.iter().any(|it| !stored.contains_key(&it.holder)) {
             large::write_all(&self.manager, self.head.reserved[0], Vec::new()).await?;
@@ -109,10 +109,10 @@ impl Writer {
         Ok(())
     }
 
-    async fn open_lanes(&mut self) -> Result<(), Replaced> {
+    async fn open_slots(&mut self) -> Result<(), Replaced> {
         let (mut batch, mut head) = self.next_head();
         head.issued = Some(head.applied.timestamp);
-        lanes::keys().for_each(|key| batch.set(key, &Lane::default()));
+        slots::keys().for_each(|key| batch.set(key, &Slot::default()));
         self.write(batch, head).await.map_err(|_| Replaced)
     }
 
@@ -200,7 +200,8 @@ impl Writer {
         }));
         run.add_to(&mut batch);
         let end = staged.write_chunks + chunks;
-        let left = (end.saturating_sub(CHUNKS_IN_RECORD)..end).map(|it| layout::staged_key(holder, it));
+        let left =
+            (end.saturating_sub(CHUNKS_IN_RECORD)..end).map(|it| layout::staged_key(holder, it));
         batch.writes.extend(left.chain([layout::progress_key(holder)]).map(|key| (key, None)));
         manager.state().redo.miss(timestamp);
         // If even this write is refused, the next manager tries it again.
@@ -244,7 +245,7 @@ impl Writer {
     fn next_head(&self) -> (Batch, Head) {
         let (mut head, mut state) = (self.head.clone(), self.manager.state());
         state.wants_head = false;
-        let batch = lanes::fold(&mut head, &state.journal.unstored);
+        let batch = slots::fold(&mut head, &state.journal.unstored);
         assert_eq!(head.applied, state.applied, "the head differs from what is published");
         (batch, head)
     }
@@ -305,7 +306,7 @@ impl Writer {
         if state.applied.timestamp <= after {
             state.applied = head.applied;
         }
-        state.journal.unstored.retain(|lane| lane.timestamp > after);
+        state.journal.unstored.retain(|slot| slot.timestamp > after);
         self.manager.journal_due.notify_one();
         self.manager.metrics.keys.add(batch.writes.len() as u64);
         if !batch.queues.is_empty() {

@@ -3,7 +3,6 @@
 //! A file has no name, so it disappears even if the process is killed. Reads and writes block. They
 //! report their work, which moves a long one off the threads that serve sockets.
 
-pub mod locks;
 mod multimap;
 mod run;
 mod runs;

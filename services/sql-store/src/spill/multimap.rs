@@ -2,8 +2,8 @@
 
 use super::{Directory, Record, Runs};
 use crate::Result;
-use crate::buffer::size;
 use crate::layout::Field;
+use crate::layout::size;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! One sorted file, with an index of its blocks and a Bloom filter in memory.
 
 use super::{Directory, File, spend};
-use crate::layout::{Decoded, Field, fields};
+use crate::layout::{Field, fields};
 use crate::{Result, locked};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;

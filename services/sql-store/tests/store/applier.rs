@@ -68,7 +68,7 @@ fn only_the_last_version_of_a_key_is_written_and_no_undo_key() {
         sleep(8 * SECOND).await;
         assert!(written() - before < 103 + 20, "it does more than delete the redo records");
         assert_eq!([cluster.stored("d").await, cluster.stored("u").await], [1, 0]);
-        assert_eq!(cluster.stored("w").await, 64, "only the lanes stay");
+        assert_eq!(cluster.stored("w").await, 64, "only the slots stay");
         assert_eq!(cluster.newest("k").await, Some(b("99")));
         assert_eq!(metric(&cluster.metrics[2], "underpin_sql_tail_bytes"), 0);
     });

@@ -21,7 +21,7 @@ use underpin_sql_store::{Committed, FeedEntry, Options, Snapshot, Store, View, r
 const BUCKET: Bucket = restore::BUCKET;
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// Three nodes whose lanes are open. The first is the manager, and each request takes a while.
+/// Three nodes whose slots are open. The first is the manager, and each request takes a while.
 struct Cluster {
     _network: Network,
     stores: [Store; 3],
@@ -138,7 +138,7 @@ fn the_head_follows_once_for_many_batches() {
         assert_eq!(cluster.stores[1].seek_feed(0).await, Ok((50, entries[49].offset)));
         cluster.stores[1].trim_feed(u64::MAX).await.unwrap();
         sleep(MINUTE).await;
-        assert_eq!(stored(cluster.stores[0].database(), "giuw").await, 64, "only the lanes stay");
+        assert_eq!(stored(cluster.stores[0].database(), "giuw").await, 64, "only the slots stay");
     });
 }
 
@@ -177,9 +177,9 @@ fn a_batch_behind_a_gap_is_rolled_back() {
         let replaced = rows.insert(b("dk"), version.into()).unwrap();
         let stamp = [0, 0, 0, 0, 0, 0, 0, timestamp];
         rows.insert([&b"u\0\x01k"[..], &stamp].concat().into(), replaced);
-        let (traces, lane) = (b"\x01\x01\x01k\0\0", vec![1, timestamp, 9, 1, 1, 1, 0, 0, 0]);
+        let (traces, slot) = (b"\x01\x01\x01k\0\0", vec![1, timestamp, 9, 1, 1, 1, 0, 0, 0]);
         rows.insert([&[b'w', timestamp, b'g'][..], &stamp].concat().into(), traces[..].into());
-        rows.insert(vec![b'w', timestamp, b'h'].into(), lane.into());
+        rows.insert(vec![b'w', timestamp, b'h'].into(), slot.into());
         let restored = Saved(rows).restored().await;
         for _ in 0..3 {
             set(&restored, "other", None).await;

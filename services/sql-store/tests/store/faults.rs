@@ -162,7 +162,7 @@ impl Run {
         self.network.update(node as u64 + 1, |node| node.alive = true);
     }
 
-    /// Cuts through the rows, and parts them from the feed, the head, the lanes and the old versions.
+    /// Cuts through the rows, and parts them from the feed, the head, the slots and the old versions.
     async fn change_shards(self: Arc<Self>, operator: Operator) {
         let rows = (1..LISTS).step_by(3).map(list_key).chain([account_key(ACCOUNTS / 2)]);
         let mut keys: Vec<Bytes> = rows.map(|key| [b"d", &key[..]].concat().into()).collect();
