@@ -40,6 +40,7 @@ impl<'a> UndoWriter<'a> {
     }
 
     pub async fn add(&mut self, key: &Bytes, version: Bytes, is_deleted: bool) -> Result<()> {
+        assert!(self.block.last().is_none_or(|last| last.key < key), "an undo block is not sorted");
         let (bytes, chunk_bytes) = (key.len() + version.len(), self.options.chunk_bytes());
         if self.block_bytes + bytes > chunk_bytes / BLOCKS_IN_CHUNK {
             self.end_block();

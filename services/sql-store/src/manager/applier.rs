@@ -200,6 +200,7 @@ fn plan(manager: &Manager) -> Result<Option<Plan>> {
     for large in &*large_queue {
         target = target.raised(&large.submission.keys, large.after);
     }
+    assert!(target.greatest() <= published, "the applier would pass timestamp {published}");
     let batches = redo.between(applied.least(), target.greatest()).cloned().collect();
     Ok(Some(Plan { floor, general, target, applied, batches }))
 }

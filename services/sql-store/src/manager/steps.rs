@@ -86,6 +86,9 @@ impl Steps<'_> {
             messages.extend(place.as_ref().map(|(_, key)| key.clone()).zip(value.clone()));
             place.is_none()
         });
+        if !writes.is_sorted_by(|one, next| one.0 < next.0) {
+            return Err(Error::Internal(format!("its chunk {chunk} is not sorted")));
+        }
         let rows = self.save_replaced(&writes).await?;
         let Some((first, last)) = rows.first().zip(rows.last()) else { return Ok(messages) };
         let (keys, mut rest) =

@@ -140,7 +140,8 @@ impl Writer {
             let last = state.applied.timestamp + 1;
             let timestamp =
                 large::choose_timestamp(&self.head, last, staged, &self.manager.options);
-            state.journal.reserved.insert(timestamp);
+            let is_free = state.journal.reserved.insert(timestamp);
+            assert!(is_free && timestamp > last, "timestamp {timestamp} is reserved after {last}");
             timestamp
         };
         let (holder, changes_catalog) = (request.claim.holder, request.changes_catalog);
@@ -190,6 +191,10 @@ impl Writer {
         let (mut batch, mut head) = self.next_head();
         let (mut run, chunks) = (Run::after(&head.applied), staged.event_chunks);
         head.reserved.remove(0);
+        assert!(
+            head.applied.timestamp < timestamp,
+            "reserved timestamp {timestamp} has been passed"
+        );
         head.applied.timestamp = timestamp;
         let commit = Summary { holder, event_bytes: staged.event_bytes, changes_catalog };
         let committed = batch.add_outcome(&commit, &mut head.applied);
