@@ -3,7 +3,7 @@
 //! The manager keeps only their [`Outline`]. Before it grants anything within that, it asks the
 //! holder's node which keys are really locked. So they block no more than other locks do.
 
-use crate::layout::{Field, fields};
+use crate::layout::{fields};
 use crate::lock::Target;
 use crate::spill::{Directory, Record, Runs};
 use crate::{Direction, Mode, Result};

@@ -6,7 +6,7 @@ pub mod previous;
 use crate::layout::batch::Batch;
 use crate::layout::positions::Positions;
 use crate::layout::slots::{self, Summary};
-use crate::layout::{Field, HolderId, KeyWrite, Staged, fields, variants};
+use crate::layout::{HolderId, KeyWrite, Staged, fields, variants};
 use crate::lock::Target;
 use crate::lock::listing::Listed;
 use crate::lock::spilled::Outline;
