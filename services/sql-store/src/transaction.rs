@@ -291,7 +291,12 @@ impl Transaction {
 
     /// Locks all keys of a range, also those that do not exist.
     pub async fn lock_range(&self, range: KeyRange, mode: Mode, wait: Wait) -> Result<()> {
-        let targets = Vec::from_iter((!range.is_empty()).then(|| Target::range(&range)));
+        self.lock_ranges(&[range], mode, wait).await
+    }
+
+    /// Locks several ranges with one request.
+    pub async fn lock_ranges(&self, ranges: &[KeyRange], mode: Mode, wait: Wait) -> Result<()> {
+        let targets = ranges.iter().filter(|it| !it.is_empty()).map(Target::range).collect();
         self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
     }
 
