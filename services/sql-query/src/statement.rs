@@ -194,8 +194,9 @@ impl Statement {
         self.0.assigns || !self.0.into.is_empty()
     }
 
-    /// Resolves names, checks privileges and chooses indexes. The values of `parameters` serve
-    /// only for estimates; to learn the columns before they are known, pass NULL for each.
+    /// Resolves names, checks privileges and chooses indexes. The plan may run with these
+    /// `parameters`, and with others that it [accepts](Plan::accepts). To learn the columns before
+    /// the values are known, pass NULL for each.
     pub fn plan(
         &self,
         session: &mut dyn Session,

@@ -172,16 +172,16 @@ impl<'a> Binder<'a> {
         let any = if comparison == Comparison::Equal && !nullable && is_lookup(&block, &left) {
             self.lookup(left, block, dependencies)?
         } else {
-            let mut alternatives = Alternatives::default();
+            let switches = self.bindings.slots.switches;
+            let may_join = switches.semijoin && (switches.semijoin_in_writes || !block.is_in_write);
+            let gives_tuples = may_join && block.is_deterministic;
+            let mut alternatives = Alternatives { gives_tuples, ..Alternatives::default() };
             if comparison == Comparison::Equal && self.may_rewrite(&dependencies) {
                 let (outer, slots) = (&dependencies.outer, &mut self.bindings.slots);
                 alternatives.joinable = Joinable::of(&block, false);
                 alternatives.membership = Membership::of(&block, &left[0].ty, outer, slots);
             } else if comparison == Comparison::Equal && block.is_in_write {
-                let switches = self.bindings.slots.switches;
                 alternatives.joinable_in_write = Joinable::in_write(&block, false);
-                alternatives.gives_tuples =
-                    switches.semijoin && switches.semijoin_in_writes && block.is_deterministic;
             }
             let subquery = self.plan_with(block, alternatives, dependencies);
             let ty = Type::boolean().with_nullable(nullable);

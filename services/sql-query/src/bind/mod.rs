@@ -23,6 +23,7 @@ mod json_table;
 mod late;
 mod literal;
 mod operands;
+mod optional_filters;
 mod privileges;
 mod programs;
 mod query;

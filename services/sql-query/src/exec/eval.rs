@@ -11,7 +11,7 @@ use sql_types::{Context, Error, Function, Result, Type, Value, convert, recode, 
 
 use super::{Run, VALUE_WORK};
 use crate::bind::{check_charset, variable_content, without_padding};
-use crate::expr::{Expr, Op};
+use crate::expr::{Expr, Op, convert_keeping_bytes};
 use crate::session::VariableScope;
 
 const SHORTCUT_WORK: usize = 20;
@@ -427,16 +427,6 @@ fn is_true(value: &Value, cx: &Context) -> Result<bool> {
 /// MySQL reads a column or a variable of a TEXT or BLOB type as a number even in strict mode.
 fn is_blob_field(expr: &Expr) -> bool {
     matches!(expr.op, Op::Slot(_) | Op::Local(_)) && expr.ty.is_blob()
-}
-
-/// Converts a value, and keeps the bytes of a string. Bytes that are not UTF-8 stay a binary
-/// string, which is refused if it is stored as text.
-fn convert_keeping_bytes(value: Value, from: &Type, to: &Type, cx: &Context) -> Result<Value> {
-    let value = if from.is_real() && to.is_string() { value.displayed(from, cx) } else { value };
-    match recode(value, from, to) {
-        Value::Binary(bytes) | Value::Bits(bytes) if to.is_text() => Ok(Value::string(bytes)),
-        value => convert(value, to, cx),
-    }
 }
 
 /// The arguments of a call that have been evaluated so far.

@@ -27,6 +27,8 @@ pub(crate) struct Premises {
     sorts_for_limit: bool,
     /// What `premises` gave when the plan was made.
     planned: Vec<f64>,
+    /// The conditions on parameters that the binder has decided, each with whether it holds.
+    decided: Vec<(Expr, bool)>,
     /// The settings and the time with which it was made.
     cx: Option<Context>,
 }
@@ -77,7 +79,11 @@ impl Premises {
     /// Takes the premises of a statement that has been planned.
     pub fn of(slots: &mut Slots, has_parameters: bool, cx: &Context) -> Premises {
         let mut noted = std::mem::take(&mut slots.premises);
+        noted.decided = std::mem::take(&mut slots.known.decided);
         if !has_parameters || noted.tables < 2 && !noted.sorts_for_limit {
+            noted.premises.clear();
+        }
+        if noted.premises.is_empty() && noted.decided.is_empty() {
             return Premises::default();
         }
         noted.planned = noted.premises.iter().map(|it| it.estimate(&slots.known)).collect();
@@ -85,13 +91,15 @@ impl Premises {
         noted
     }
 
-    /// Returns whether the estimates for these parameters are near those of the plan.
+    /// Returns whether the estimates for these parameters are near those of the plan, and whether
+    /// they leave the same filters.
     pub fn hold(&self, parameters: &[Value]) -> bool {
-        let Some(cx) = self.cx.as_ref().filter(|_| !self.premises.is_empty()) else { return true };
+        let Some(cx) = &self.cx else { return true };
         let known = Known::new(parameters, cx);
-        self.premises.iter().zip(&self.planned).all(|(premise, planned)| {
-            (1.0 / FACTOR_MAX..=FACTOR_MAX).contains(&(premise.estimate(&known) / planned))
-        })
+        self.decided.iter().all(|(condition, holds)| known.holds(condition) == Some(*holds))
+            && self.premises.iter().zip(&self.planned).all(|(premise, planned)| {
+                (1.0 / FACTOR_MAX..=FACTOR_MAX).contains(&(premise.estimate(&known) / planned))
+            })
     }
 }
 

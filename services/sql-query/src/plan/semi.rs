@@ -17,7 +17,7 @@ use super::graph::Graph;
 use super::logical::{Block, Item, Joined, Source, SourceKind};
 use super::membership::Membership;
 use super::order::Want;
-use super::plain::{are_alike, call};
+use super::plain::{are_alike, call, tested};
 use super::simplify::{simplify, tests_outside};
 use super::{Grouping, Limit, Lock, Rows, Slots};
 use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
@@ -199,6 +199,13 @@ impl Rewrite<'_> {
                 without_nulls(&test.args, joinable, &subquery.outer, self.depth, self.slots)?;
             let slot = self.slots.allocate_used();
             unmatched = Some((slot, call("isnull", vec![Expr::slot(slot, Type::bigint())])?));
+        } else {
+            // The `b = 1` of `(a, b) IN (SELECT k, 1 …)` is a condition on the outer tables alone.
+            let is_outer = |it: &mut Expr| {
+                matches!(it.as_call(), Some(("=", [a, b])) if are_alike(&a.ty, &b.ty))
+                    && tested(it).is_some_and(|it| it.reads(|slot| self.outer.owns(slot)))
+            };
+            conditions.extend(inner.conditions.extract_if(.., is_outer));
         }
         let known = tests_outside(&inner, self.outer.conditions.iter());
         simplify(&mut inner, &known, self.slots);

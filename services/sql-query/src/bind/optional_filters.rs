@@ -1,0 +1,75 @@
+//! Removes the parts of a condition that its literals and parameters rule out.
+//!
+//! ORMs write one statement for all combinations of filters, such as `(? = '' OR a = ?)` or
+//! `a = COALESCE(?, a)`. Either can use an index only once it has become `a = ?`.
+
+use crate::expr::{Comparison, Expr, Op};
+use crate::plan::selectivity::Known;
+
+/// Returns a condition that holds for the same rows, if there is a simpler one.
+pub(super) fn simplified(condition: &Expr, known: &mut Known) -> Option<Expr> {
+    match (&condition.op, condition.as_call()) {
+        (Op::And, _) => with_args(condition, |arg| simplified(arg, known)),
+        (Op::Or, _) => {
+            let possible = condition.args.iter().filter(|it| known.decide(it) != Some(false));
+            let possible = match Vec::from_iter(possible.cloned()) {
+                all if all.is_empty() || all.len() == condition.args.len() => None,
+                mut one if one.len() == 1 => one.pop(),
+                some => Some(Expr::logical(Op::Or, some)),
+            };
+            match possible {
+                Some(possible) => simplified(&possible, known).or(Some(possible)),
+                None => with_args(condition, |arg| simplified(arg, known)),
+            }
+        }
+        (Op::Case, _) if condition.ty.is_integer() => {
+            let result = chosen(condition, known)?;
+            let result = if let Op::Convert = result.op { &result.args[0] } else { result };
+            result.ty.is_integer().then(|| simplified(result, known).unwrap_or(result.clone()))
+        }
+        (_, Some((name, _))) if Comparison::named(name).is_some() || name == "between" => {
+            with_args(condition, |operand| without_branches(operand, known))
+        }
+        _ => None,
+    }
+}
+
+/// Leaves only the branch that is taken. The operator stays, because it decides the type.
+fn without_branches(operand: &Expr, known: &mut Known) -> Option<Expr> {
+    if let Op::ReadDate(_) = operand.op {
+        return with_args(operand, |arg| without_branches(arg, known));
+    }
+    let result = chosen(operand, known)?.clone();
+    Some(Expr::new(operand.op.clone(), vec![result], operand.ty.clone()))
+}
+
+/// Returns the argument that gives CASE or COALESCE its result, if that is known.
+fn chosen<'e>(expr: &'e Expr, known: &mut Known) -> Option<&'e Expr> {
+    let (last, others) = expr.args.split_last()?;
+    match expr.op {
+        Op::Case => {
+            for pair in others.chunks(2) {
+                if known.decide(&pair[0])? {
+                    return pair.get(1);
+                }
+            }
+        }
+        Op::Coalesce => {
+            for value in others {
+                if known.decide(&Expr::logical(Op::Present, vec![value.clone()]))? {
+                    return Some(value);
+                }
+            }
+        }
+        _ => return None,
+    }
+    Some(last)
+}
+
+fn with_args(expr: &Expr, change: impl FnMut(&Expr) -> Option<Expr>) -> Option<Expr> {
+    let changed = Vec::from_iter(expr.args.iter().map(change));
+    changed.iter().any(Option::is_some).then(|| {
+        let args = changed.into_iter().zip(&expr.args).map(|(new, old)| new.unwrap_or(old.clone()));
+        Expr::with_volatility(expr.op.clone(), args.collect(), expr.ty.clone(), expr.volatile)
+    })
+}
