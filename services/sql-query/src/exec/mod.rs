@@ -94,6 +94,7 @@ pub(crate) struct Run<'a> {
     /// For EXPLAIN ANALYZE: what each operator did, by its address, and what other nodes did for a
     /// scan, by the address of its `Scan`.
     pub profile: Option<HashMap<usize, Measured>>,
+    batches: Option<scan::Batches>,
     parameters: &'a [Value],
     rows_since_pause: u32,
     /// Set while a scan stands at a group that another node has formed: its keys and results.
@@ -161,6 +162,7 @@ impl<'a> Run<'a> {
             has_changed_zone: false,
             has_fixed_settings: false,
             profile: None,
+            batches: None,
             parameters,
             rows_since_pause: 0,
             partial: None,
@@ -173,6 +175,12 @@ impl<'a> Run<'a> {
             tables: Cache(HashMap::new()),
             working: HashMap::new(),
         }
+    }
+
+    /// Says whether the statement is sure not to write until the next call. Meanwhile, correlated
+    /// scans may lock and read for many outer rows at once.
+    pub fn set_only_reads(&mut self, only_reads: bool) {
+        self.batches = (only_reads && self.has_fixed_settings).then(scan::Batches::default);
     }
 
     /// Must be called for each row by any loop that does not get its rows from a cursor.

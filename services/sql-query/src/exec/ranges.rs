@@ -13,7 +13,7 @@ use super::key_sets::{beside_limit, first_values, outside};
 use super::outdated_offsets::refuse_outdated;
 use super::scan::{Found, Locking};
 use crate::errors::store_error;
-use crate::expr::Expr;
+use crate::expr::{Expr, Slot};
 use crate::layout::{Layout, PRIMARY, Part};
 use crate::plan::{Bound, Choice, Lock, Probe, Scan, key_parts};
 use crate::schema::TableKind;
@@ -62,7 +62,7 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     }
     let mut spans = spans_of(&scan.layout, &scan.probes, run).await?;
     if !scan.tactics.narrowings.is_empty() {
-        spans = Box::pin(narrowed(scan, spans, run)).await;
+        spans = Box::pin(narrowed(scan, spans, |_| true, run)).await;
     }
     let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
     if locks && scan.layout.table.kind == TableKind::Offsets {
@@ -94,7 +94,31 @@ pub(super) async fn optional_scan_spans(scan: &Scan, run: &mut Run<'_>) -> Optio
         return None;
     }
     let spans = optional_spans(&scan.layout, &scan.probes, run).await?;
-    Some(narrowed(scan, spans, run).await)
+    Some(narrowed(scan, spans, is_known, run).await)
+}
+
+/// Returns the spans that a scan has for any of some outer rows, whose values go to `slots`. It
+/// raises no warning, and leaves out the rows that would.
+pub(super) async fn spans_for_rows(
+    scan: &Scan,
+    slots: &[Slot],
+    rows: Vec<Vec<Value>>,
+    run: &mut Run<'_>,
+) -> Result<Vec<Span>> {
+    let (trial, current, mut all) = (run.trial_context(), run.save(slots), Vec::new());
+    let own = std::mem::replace(run.cx, trial);
+    for row in rows {
+        run.restore(slots, row);
+        if let Ok(spans) = spans_of(&scan.layout, &scan.probes, run).await {
+            all.extend(narrowed(scan, spans, |_| true, run).await);
+        }
+        if all.len() >= COMBINATIONS_MAX {
+            break;
+        }
+    }
+    *run.cx = own;
+    run.restore(slots, current);
+    disjoint(all)
 }
 
 async fn spans_of(layout: &Layout, probes: &[Probe], run: &mut Run<'_>) -> Result<Vec<Span>> {
@@ -102,6 +126,11 @@ async fn spans_of(layout: &Layout, probes: &[Probe], run: &mut Run<'_>) -> Resul
     for probe in probes {
         add_spans(layout, probe, &mut spans, &mut bytes, run).await?;
     }
+    disjoint(spans)
+}
+
+/// Sorts spans, and joins those that overlap.
+fn disjoint(mut spans: Vec<Span>) -> Result<Vec<Span>> {
     spans.retain(|span| !span.range.is_empty());
     work::sort_by(&mut spans, |a, b| a.range.start.cmp(&b.range.start))?;
     spans.dedup_by(|next, kept| {
@@ -116,10 +145,17 @@ async fn spans_of(layout: &Layout, probes: &[Probe], run: &mut Run<'_>) -> Resul
     Ok(spans)
 }
 
-/// Cuts spans down to the keys that each of the scan's narrowings finds too.
-async fn narrowed(scan: &Scan, mut spans: Vec<Span>, run: &mut Run<'_>) -> Vec<Span> {
+/// Cuts spans down to the keys that each of the scan's usable narrowings finds too.
+async fn narrowed(
+    scan: &Scan,
+    mut spans: Vec<Span>,
+    is_usable: fn(&Probe) -> bool,
+    run: &mut Run<'_>,
+) -> Vec<Span> {
     for probes in &scan.tactics.narrowings {
-        if let Some(allowed) = optional_spans(&scan.layout, probes, run).await {
+        if probes.iter().all(is_usable)
+            && let Some(allowed) = optional_spans(&scan.layout, probes, run).await
+        {
             spans = within(&spans, allowed.into_iter().map(|span| span.range));
         }
     }

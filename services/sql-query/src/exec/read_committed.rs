@@ -17,7 +17,9 @@ use sql_types::{Error, Result};
 
 use super::Run;
 use super::ranges::Span;
-use super::scan::{Found, KEYS_PER_REQUEST, Locking, RANGES_AT_ONCE, SHORT_PAGE_ROWS, with_rows};
+use super::scan::{
+    Found, KEYS_PER_REQUEST, Locking, RANGES_AT_ONCE, SHORT_PAGE_ROWS, announce, with_rows,
+};
 use crate::errors::store_error;
 use crate::layout::PRIMARY;
 use crate::plan::{OnConflict, Scan};
@@ -171,8 +173,9 @@ impl<'p> RangeWalk<'p> {
         run: &mut Run<'_>,
     ) -> Result<Vec<Found>> {
         let Page { rows, mut reach } = page;
-        let mut matching: Vec<Found> = Vec::new();
-        for row in rows {
+        let (mut matching, mut announced) = (Vec::<Found>::new(), 0);
+        let has_subquery = self.scan.filter.as_ref().is_some_and(|it| it.waits);
+        for (at, row) in rows.iter().enumerate() {
             if let Some(last) = matching.last()
                 && wanted.is_some_and(|wanted| matching.len() >= wanted)
             {
@@ -180,8 +183,12 @@ impl<'p> RangeWalk<'p> {
                 self.page_rows = self.page_rows.min(SHORT_PAGE_ROWS);
                 break;
             }
+            if has_subquery && at >= announced {
+                let wanted = wanted.map(|wanted| wanted.saturating_sub(matching.len()));
+                announced = at + announce(self.scan, &rows[at..], wanted, run);
+            }
             if row.may_match(self.scan, run).await? {
-                matching.push(row);
+                matching.push(row.clone());
             }
         }
         if !matching.is_empty() {

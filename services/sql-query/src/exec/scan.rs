@@ -9,6 +9,7 @@
 //! row that another transaction has deleted or changed since, and an own row. Their index entries
 //! have the same key, so a plain read also looks at the entries that own writes hide.
 
+mod batch;
 mod found;
 mod locking;
 mod prefetch;
@@ -18,7 +19,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_store::{Isolation, Transaction, Wait};
+use sql_store::{Isolation, Mode, Transaction, Wait};
 use sql_types::{Kind, Result};
 
 use super::bulk::BulkScan;
@@ -33,8 +34,9 @@ use crate::errors::store_error;
 use crate::expr::Op;
 use crate::fulltext::Search;
 use crate::layout::PRIMARY;
-use crate::plan::Scan;
+use crate::plan::{Probe, Scan};
 use crate::schema::TableKind;
+pub(super) use batch::{Batches, announce};
 pub(super) use found::{Found, with_rows};
 pub(super) use locking::Locking;
 pub(super) use prefetch::prefetch;
@@ -61,6 +63,10 @@ pub(super) struct ScanCursor<'p> {
     loose: Option<Box<LooseScan<'p>>>,
     /// How many more entries lie within the offset, and so need no row.
     unfetched: usize,
+    /// How many of the ready rows have been announced to correlated scans.
+    announced: usize,
+    /// How many candidates have been locked.
+    locked: usize,
 }
 
 impl<'p> ScanCursor<'p> {
@@ -80,6 +86,8 @@ impl<'p> ScanCursor<'p> {
             intersection: None,
             loose: None,
             unfetched: 0,
+            announced: 0,
+            locked: 0,
         }
     }
 
@@ -94,8 +102,14 @@ impl<'p> ScanCursor<'p> {
         self.started = true;
         let mut spans = spans(scan, run).await?;
         self.reader.wanted = run.rows_for(scan.limit.as_ref())?;
+        self.reader.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
+        if run.batches.is_some() && scan.probes.iter().any(Probe::is_correlated) {
+            let how = (self.reader.locking, self.reader.wanted);
+            self.ready = batch::take(scan, &mut spans, how, run).await?;
+        }
         // What a statement that writes while it reads sees of its own changes depends on the index.
-        let has_rivals = !scan.tactics.rivals.is_empty() && run.interleaved.is_none();
+        let has_rivals =
+            !scan.tactics.rivals.is_empty() && run.interleaved.is_none() && !spans.is_empty();
         if has_rivals && scan.lock.is_none() {
             self.race = Some(Box::default());
         } else if has_rivals
@@ -110,7 +124,6 @@ impl<'p> ScanCursor<'p> {
         }
         let are_short = spans.iter().all(|it| it.index != PRIMARY) || !may_have_large_rows(scan);
         self.reader.spans = spans.into();
-        self.reader.locking = scan.lock.and_then(|lock| Locking::new(lock, run));
         // That takes a further read, which does not pay for a lock that ends with the statement.
         self.reader.spares_missing = isolation == Isolation::ReadCommitted
             && !run.settings.is_autocommit
@@ -305,15 +318,19 @@ impl<'p> ScanCursor<'p> {
 
     /// Locks the next candidates, and makes their newest versions ready.
     async fn lock_candidates(&mut self, locking: Locking, run: &mut Run<'_>) -> Result<()> {
-        let mut rows = Vec::new();
-        while rows.len() < self.reader.wanted.unwrap_or(KEYS_PER_REQUEST).clamp(1, KEYS_PER_REQUEST)
-        {
+        let (mut rows, mut count) = (Vec::new(), self.reader.wanted.unwrap_or(KEYS_PER_REQUEST));
+        if locking.gaps && locking.mode == Mode::Shared {
+            // The requests of a subquery grow while its rows fail to match.
+            count = count.max(self.locked);
+        }
+        while rows.len() < count.clamp(1, KEYS_PER_REQUEST) {
             let Some(row) = self.candidates.pop_front() else { break };
             if row.may_match(self.scan, run).await? {
                 rows.push(row);
             }
         }
         let keys: Vec<Bytes> = rows.iter().map(|row| row.key.clone()).collect();
+        self.locked += keys.len();
         let newest = locking.lock_and_get(&keys, run.transaction).await?;
         self.ready.extend(with_rows(rows, newest));
         Ok(())
@@ -392,7 +409,11 @@ impl Advance for ScanCursor<'_> {
             let may_be_stale = self.reader.locking.is_some()
                 && run.interleaved.is_some_and(|it| it.cascades_to_join);
             loop {
+                if self.announced == 0 && !self.ready.is_empty() {
+                    self.announced = announce(self.scan, &self.ready, self.reader.wanted, run);
+                }
                 if let Some(mut row) = self.ready.pop_front() {
+                    self.announced = self.announced.saturating_sub(1);
                     if may_be_stale && !Box::pin(row.reload(run.transaction)).await? {
                         continue;
                     }

@@ -135,7 +135,7 @@ impl Request<'_> {
         }
         let is_correlated = routes[0].probes.iter().any(Probe::is_correlated);
         let (cost, sorted_cost) = (routes[0].cost, total(&routes[0]));
-        let (best, tactics) = tactics::arrange(self, routes);
+        let (best, tactics) = tactics::arrange(self, routes, &restrictions);
         let cost = if tactics.rival_leads() { sorted_cost } else { cost };
         Access {
             probes: best.probes,
@@ -154,7 +154,7 @@ impl Request<'_> {
         Estimator::new(self.table, self.own.start, self.slots)
     }
 
-    fn matcher(&self) -> Matcher<'_> {
+    pub fn matcher(&self) -> Matcher<'_> {
         let extends = self.slots.switches.use_index_extensions;
         Matcher { table: self.table, own: self.own.clone(), extends }
     }

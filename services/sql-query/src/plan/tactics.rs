@@ -5,7 +5,7 @@ use super::access::{Request, Route};
 use super::cost::FETCH_COST;
 use super::key_parts;
 use super::logical::Stored;
-use super::restrictions::FEW_BRANCHES;
+use super::restrictions::{FEW_BRANCHES, Restriction, Restrictions, value_count};
 use crate::expr::{Comparison, Expr, Op};
 use crate::layout::{Layout, PRIMARY};
 use crate::schema::TableKind;
@@ -67,7 +67,11 @@ pub(super) fn is_plain_read(table: &Stored) -> bool {
 }
 
 /// Returns the route to plan, with its tactics. The routes are sorted by their cost.
-pub(super) fn arrange(request: &Request, mut routes: Vec<Route>) -> (Route, Tactics) {
+pub(super) fn arrange(
+    request: &Request,
+    mut routes: Vec<Route>,
+    restrictions: &Restrictions,
+) -> (Route, Tactics) {
     let (mut tactics, table) = (Tactics::default(), request.table);
     let is_short = routes[0].is_unique && routes[0].spans <= FIRST_TRY_ENTRIES as f64;
     if is_short || table.layout.table.kind != TableKind::Stored {
@@ -95,6 +99,10 @@ pub(super) fn arrange(request: &Request, mut routes: Vec<Route>) -> (Route, Tact
         routes.into_iter().partition(|it| it.index.is_some() && it.index == best.index);
     let few = same.into_iter().map(|it| it.probes).filter(|it| it.len() <= FEW_BRANCHES);
     tactics.narrowings = few.filter(|it| it.len() > 1).take(NARROWINGS_MAX).collect();
+    // A plain read skips rows cheaply, but a locking one may need a request for each.
+    if let Some(index) = best.index.filter(|_| table.lock.is_some()) {
+        tactics.narrowings.extend(unused_restrictions(request, index, restrictions));
+    }
 
     others.retain(|it| may_rival(request, &best, it));
     others.sort_by(|a, b| a.found.total_cmp(&b.found));
@@ -111,6 +119,36 @@ pub(super) fn arrange(request: &Request, mut routes: Vec<Route>) -> (Route, Tact
     let room = RIVALS_MAX - tactics.rivals.len();
     tactics.rivals.extend(others.into_iter().take(room).map(|it| it.probes));
     (best, tactics)
+}
+
+/// A probe that looks a column up uses only one of its restrictions. Returns a narrowing for each of
+/// the others, so that `x.a = 2 AND x.a = t.a` reads nothing unless `t.a` is 2.
+fn unused_restrictions(request: &Request, index: usize, all: &Restrictions) -> Vec<Vec<Probe>> {
+    let values = |restriction: &Restriction| match restriction {
+        Restriction::Equal(choice) => Some(value_count(choice)),
+        Restriction::Bound(_) => None,
+    };
+    let (matcher, mut narrowings) = (request.matcher(), Vec::new());
+    let equal = matcher.probe(index, &[all]).equal;
+    // Equal strings can have different prefixes, so a prefix index may miss the rows of a narrowing.
+    if key_parts(&request.table.layout, index).any(|part| part.prefix.is_some()) {
+        return narrowings;
+    }
+    for (at, part) in key_parts(&request.table.layout, index).take(equal.len()).enumerate() {
+        let mut own = Vec::from_iter(all.iter().filter(|(column, _)| *column == part.column));
+        let used = own.iter().position(|(_, it)| values(it) == Some(value_count(&equal[at])));
+        own.remove(used.expect("the probe has the first of the shortest lists"));
+        // A narrowing is computed again for each outer row.
+        own.retain(|(_, it)| values(it).is_none_or(|count| count <= FEW_BRANCHES));
+        for unused in own.into_iter().take(NARROWINGS_MAX - narrowings.len()) {
+            let start = Probe { index, equal: equal[..at].to_vec(), bounds: Vec::new() };
+            let probe = matcher.continued(start, &[&vec![unused.clone()]]);
+            if probe.is_immediate() {
+                narrowings.push(vec![probe]);
+            }
+        }
+    }
+    narrowings
 }
 
 /// If the cheapest route needs a sort for a LIMIT, returns one that has the order. That is planned

@@ -118,6 +118,7 @@ impl ChangePlan {
             first: pass.target.first,
             cascades_to_join: pass.target.cascades_to_join,
         });
+        run.set_only_reads(early.is_none());
         let matched = match self.find(&mut found, early.as_deref_mut(), run).await {
             // A handler in a function or a trigger goes on with the rows before this one.
             Err(it) if run.settings.enclosing.is_some() && !self.joins && is_about_one_row(&it) => {
@@ -125,6 +126,7 @@ impl ChangePlan {
             }
             matched => Ok(matched?),
         };
+        run.set_only_reads(false);
         let found = found.into_iter().map(Sorter::finish).collect::<Result<Vec<Sorted>>>()?;
         let mut changed = 0;
         if let Some(pass) = &mut early {

@@ -32,6 +32,7 @@ impl InsertPlan {
                 inserter.copied.push(at);
             }
         }
+        run.set_only_reads(!interleaves);
         while cursor.next(run).await? {
             found += 1;
             if !wanted.contains(&(found - 1)) {
@@ -49,6 +50,7 @@ impl InsertPlan {
                 waiting.push(Bytes::new(), values)?;
             }
         }
+        run.set_only_reads(false);
         let mut waiting = waiting.finish()?;
         while let Some((_, values)) = waiting.next()? {
             number += 1;

@@ -65,6 +65,11 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
         ("SELECT * FROM e WHERE kind NOT IN ('view', 'buy')", 40),
         ("SELECT * FROM e WHERE usr = 7 OR usr IS NULL OR at < 5", 14),
         ("SELECT * FROM e WHERE (NULL IS NULL OR at = NULL) AND (7 IS NULL OR usr = 7)", 14),
+        ("SELECT * FROM e WHERE (7 = -1 OR usr = 7) AND ('' = '' OR kind = '')", 14),
+        ("SELECT * FROM e WHERE CAST('a' AS CHAR) IS NULL OR 1.5 = 0 OR usr = 7", 14),
+        ("SELECT * FROM e WHERE usr = COALESCE(7, usr) AND at = IFNULL(NULL, at)", 14),
+        ("SELECT * FROM e WHERE CASE WHEN 7 IS NULL THEN TRUE ELSE usr = 7 END", 14),
+        ("UPDATE e SET x = x WHERE usr = IF(7 > 0, 7, usr)", 14),
         ("SELECT * FROM e WHERE at NOT BETWEEN 3 AND 3998", 4),
         ("SELECT * FROM e WHERE id = 5 OR 1 = 0", 1),
         ("SELECT * FROM e WHERE id = 5 OR at = 7 OR FALSE", 2),
@@ -89,6 +94,14 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
     assert!(plan.contains("|range|") && plan.contains("|at|5|NULL|82|"), "{plan}");
     c.analyze().await;
     assert_eq!(check(&mut c, &cases, "good").await, answers);
+    let tuples = [
+        ("SELECT * FROM e WHERE (usr, x) IN (SELECT id, 1 FROM e WHERE id < 3)", 30),
+        ("SELECT * FROM e WHERE (kind, n) IN (SELECT kind, 1 FROM e WHERE id < 3)", 20),
+        ("SELECT * FROM e WHERE (usr, x) IN (SELECT MAX(id), 7 FROM e WHERE id < 8)", 30),
+        ("SELECT * FROM e WHERE (id, x) IN (SELECT at, 2 FROM e WHERE id < 4) FOR UPDATE", 6),
+    ];
+    let found = check(&mut c, &tuples, "good").await;
+    assert_eq!(Vec::from_iter(found.iter().map(Vec::len)), [1, 4, 1, 1]);
 
     for (sql, method) in [
         ("SELECT kind, n FROM e WHERE n = 500", "skipping its first column"),
@@ -108,6 +121,33 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
     for sql in ["SELECT MIN(id), MAX(id) FROM e", "SELECT DISTINCT kind FROM e"] {
         assert_eq!(c.run(sql, &[]).await.unwrap().outcome.rows_examined, 4000, "{sql}");
     }
+}
+
+#[tokio::test]
+async fn a_locking_read_searches_for_all_conditions_on_a_column() {
+    let mut c = events(1000).await;
+    c.ok("CREATE TABLE x (id INT PRIMARY KEY, a INT, b INT, KEY (a, b))").await;
+    c.ok("INSERT INTO x SELECT id, tenant, id FROM e").await;
+    c.ok("CREATE TABLE t (id INT PRIMARY KEY, a INT, is_alone INT)").await;
+    // Each case has the value of the first outer row, which matches, and that of the other 49.
+    for (conditions, first, others) in [
+        ("x.a = 1 AND x.a = t.a", 1, "2"),
+        ("x.a = 1 AND x.a = t.a", 1, "NULL"),
+        ("x.a = 1 AND x.a >= t.a", 1, "2"),
+        ("x.a = t.a AND x.a = 2", 2, "1"),
+        ("x.a = t.a AND x.a IN (2, 4)", 2, "1"),
+        ("x.a = t.a AND x.a BETWEEN 2 AND 4", 2, "1"),
+        ("x.a = t.a AND x.a <> 1", 2, "1"),
+    ] {
+        let rows = format!("SELECT id, IF(id = 1, {first}, {others}), 0 FROM e WHERE id <= 50");
+        c.ok(&format!("REPLACE INTO t {rows}")).await;
+        let matches = format!("SELECT 1 FROM x WHERE {conditions} AND x.b >= t.id");
+        let update = format!("UPDATE t SET is_alone = 1 WHERE NOT EXISTS ({matches})");
+        check(&mut c, &[(&update, 51)], "no").await;
+        assert_eq!(c.ok("SELECT id FROM t WHERE NOT is_alone").await, "1", "{conditions}");
+    }
+    let listed = "SELECT id FROM x WHERE a IN (1, 2) AND a > 1 FOR UPDATE";
+    assert_eq!(check(&mut c, &[(listed, 20)], "no").await[0].len(), 20);
 }
 
 #[tokio::test]
@@ -148,4 +188,32 @@ async fn a_join_is_planned_again_for_parameters_that_select_other_numbers_of_row
     let page = "SELECT x FROM e ORDER BY at LIMIT ?";
     assert!(accepts(page, 10, 20) && !accepts(page, 10, 900));
     assert!(accepts("SELECT x FROM e WHERE tenant = ?", 2, 1));
+}
+
+#[tokio::test]
+async fn an_optional_filter_is_planned_again_when_it_is_turned_on_or_off() {
+    let mut c = events(1000).await;
+    let sql = "SELECT id FROM e WHERE (? = '' OR kind = ?) AND usr = COALESCE(?, usr)";
+    let given = |kind: &str, user: Value| [Value::from(kind), Value::from(kind), user];
+    for (values, rows) in [
+        (given("refund", Value::Null), 10),
+        (given("", Value::Int(7)), 3),
+        (given("", Value::Null), 1000),
+    ] {
+        let answer = c.run(sql, &values).await.unwrap();
+        assert_eq!((answer.rows.len() as u64, answer.outcome.rows_examined), (rows, rows));
+    }
+    let statement = underpin_sql_query::parse(sql.as_bytes(), SqlMode::default()).unwrap();
+    let plan = statement.plan(&mut c.state, &Context::default(), &given("buy", Value::Int(1)));
+    let plan = plan.unwrap();
+    assert!(plan.accepts(&given("view", Value::Int(2))));
+    assert!(!plan.accepts(&given("", Value::Int(2))));
+}
+
+#[tokio::test]
+async fn two_conditions_on_a_prefix_index_find_a_row_that_equals_both() {
+    let mut c = Connection::new();
+    c.ok("CREATE TABLE p (id INT PRIMARY KEY, s VARCHAR(9), KEY (s(2)))").await;
+    c.ok("INSERT INTO p VALUES (1, 'ssa')").await;
+    assert_eq!(c.ok("SELECT id FROM p WHERE s = 'ssa' AND s = 'ßa' FOR UPDATE").await, "1");
 }

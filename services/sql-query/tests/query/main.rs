@@ -1,6 +1,7 @@
 //! Tests of whole statements, on a store in memory.
 
 mod access;
+mod batches;
 mod connection;
 mod definition;
 mod fragments;

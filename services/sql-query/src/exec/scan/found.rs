@@ -9,6 +9,7 @@ use crate::exec::Run;
 use crate::layout::PRIMARY;
 use crate::plan::Scan;
 
+#[derive(Clone)]
 pub(in crate::exec) struct Found {
     pub key: Bytes,
     /// The stored row, or the columns in its index entry.

@@ -1,0 +1,444 @@
+//! Locks and reads ahead for the correlated scans of a statement that writes.
+//!
+//! A correlated subquery or the inner side of a join opens its scan for each outer row, and would
+//! wait for a few requests each time. So the outer scan announces its next rows. An inner scan that
+//! has been opened for many rows so far then computes its keys for all announced ones, and locks and
+//! reads them together. Each later opening takes its rows from that batch, and reads the keys that
+//! the batch lacks in the ordinary way.
+//!
+//! The statement may turn out not to need some of the keys, so a batch never waits for a lock. It is
+//! left out instead. The statement must not write while it has a batch.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use sql_store::{Direction, Error, KeyRange, Transaction, View, Wait, Writers};
+use sql_types::{Result, Value};
+
+use super::{
+    Found, KEYS_PER_REQUEST, Locking, RANGES_AT_ONCE, SHORT_PAGE_ROWS, may_have_large_rows,
+    with_rows,
+};
+use crate::errors::store_error;
+use crate::exec::Run;
+use crate::exec::ranges::{Span, spans_for_rows};
+use crate::exec::read_committed::only;
+use crate::expr::{Slot, slots_of};
+use crate::layout::PRIMARY;
+use crate::plan::{OnConflict, Probe, Scan, key_parts};
+use crate::schema::TableKind;
+
+/// A scan gets batches once it has been opened so often. This is also the size of the first batch.
+const OPENS_MIN: usize = 16;
+/// It must have been opened for at least one in so many outer rows.
+const SPARSENESS_MAX: usize = 4;
+/// A batch has at most so many rows of the inner table.
+const ROWS_MAX: usize = 4_096;
+/// So many consecutive keys are locked and read as one range.
+const CONSECUTIVE_KEYS_MIN: usize = 16;
+/// A request costs more than reading so many keys.
+const REQUEST_KEYS: usize = 64;
+
+type Entries = Vec<(Bytes, Bytes)>;
+
+/// The batches of one statement.
+#[derive(Default)]
+pub(crate) struct Batches {
+    /// The correlated scans by their addresses.
+    scans: BTreeMap<usize, InnerScan>,
+    /// The slots from which they compute their keys.
+    needed: BTreeSet<Slot>,
+    /// Those of them that the outer scan fills, and their values in its next rows.
+    slots: Vec<Slot>,
+    rows: Vec<Vec<Value>>,
+    /// How many rows were announced before those, and how many will be next.
+    rows_before: usize,
+    next_count: usize,
+}
+
+struct InnerScan {
+    /// The slots from which it computes its keys. There are none if it cannot have batches.
+    outer: Vec<Slot>,
+    opens: usize,
+    /// `None` until it has been opened for one of the announced rows.
+    batch: Option<Batch>,
+}
+
+/// All rows within some keys, locked as their scan would lock them. Both lists are in ascending order.
+#[derive(Default)]
+struct Batch {
+    ranges: Vec<KeyRange>,
+    rows: Vec<Found>,
+}
+
+/// Announces the first of the rows that a scan will check next. Returns how many it has announced.
+pub(in crate::exec) fn announce<'r>(
+    scan: &Scan,
+    rows: impl IntoIterator<Item = &'r Found>,
+    wanted: Option<usize>,
+    run: &mut Run<'_>,
+) -> usize {
+    let Some(batches) = run.batches.as_ref().filter(|it| !it.needed.is_empty()) else { return 0 };
+    let own = scan.first..scan.first + scan.layout.table.columns.len();
+    let slots = Vec::from_iter(batches.needed.range(own).copied());
+    if slots.is_empty() || scan.probes.iter().any(Probe::is_correlated) {
+        return 0;
+    }
+    let most = batches.next_count.max(OPENS_MIN);
+    let mut conditions = Vec::new();
+    scan.filter.iter().for_each(|filter| filter.split_into(&mut conditions));
+    conditions.retain(|it| !it.waits && !it.volatile);
+
+    // A row that raises anything is left to the scan.
+    let (trial, mut values, mut count) = (run.trial_context(), Vec::new(), 0);
+    let own = std::mem::replace(run.cx, trial);
+    for row in rows {
+        count += 1;
+        let is_loaded = row.whole && row.load(scan, run).is_ok();
+        if is_loaded && conditions.iter().all(|it| run.is_true(it) == Ok(true)) {
+            values.push(run.save(&slots));
+        }
+        if values.len() >= most.min(wanted.unwrap_or(most)) {
+            break;
+        }
+    }
+    *run.cx = own;
+    let batches = run.batches.as_mut().expect("the statement has batches");
+    batches.rows_before += batches.rows.len();
+    (batches.slots, batches.rows) = (slots, values);
+    batches.next_count = (2 * most).min(KEYS_PER_REQUEST);
+    batches.scans.values_mut().for_each(|inner| inner.batch = None);
+    count
+}
+
+/// Returns the first rows of a scan that is being opened, and removes their keys from `spans`.
+pub(super) async fn take(
+    scan: &Scan,
+    spans: &mut Vec<Span>,
+    (locking, wanted): (Option<Locking>, Option<usize>),
+    run: &mut Run<'_>,
+) -> Result<VecDeque<Found>> {
+    let Some(Batches { scans, needed, slots, rows, rows_before, .. }) = &mut run.batches else {
+        return Ok(VecDeque::new());
+    };
+    let address = std::ptr::from_ref(scan).addr();
+    let inner = scans.entry(address).or_insert_with(|| {
+        let outer = outer_slots(scan);
+        needed.extend(&outer);
+        InnerScan { outer, opens: 0, batch: None }
+    });
+    inner.opens += 1;
+    if let Some(batch) = &inner.batch {
+        return Ok(batch.take(scan, spans));
+    }
+    let pays = rows.len() > 1 && inner.opens > OPENS_MIN.max(*rows_before / SPARSENESS_MAX);
+    if !pays || inner.outer.is_empty() || !inner.outer.iter().all(|it| slots.contains(it)) {
+        return Ok(VecDeque::new());
+    }
+    let (slots, rows) = (slots.clone(), rows.clone());
+    let all = Box::pin(spans_for_rows(scan, &slots, rows, run)).await?;
+    let rows_max = if may_have_large_rows(scan) { KEYS_PER_REQUEST } else { ROWS_MAX };
+    let reader = BatchReader { scan, transaction: run.transaction, locking, rows_max };
+    let batch = Box::pin(reader.read(all, rows_per_range(scan, wanted))).await?;
+    let taken = batch.take(scan, spans);
+    let batches = run.batches.as_mut().expect("the statement has batches");
+    if batch.rows.len() >= rows_max / 2 {
+        batches.next_count =
+            batches.next_count.min(batches.rows.len() * rows_max / 2 / batch.rows.len());
+    }
+    batches.scans.entry(address).and_modify(|inner| inner.batch = Some(batch));
+    Ok(taken)
+}
+
+/// Returns the slots that a scan looks up in one index, unless it cannot have batches.
+fn outer_slots(scan: &Scan) -> Vec<Slot> {
+    let is_lookup = |probe: &Probe| {
+        let equalities = Probe { bounds: Vec::new(), ..probe.clone() };
+        probe.index == scan.probes[0].index && probe.is_immediate() && equalities.is_correlated()
+    };
+    let waits = |it| matches!(it, OnConflict::Wait | OnConflict::WaitIfMatching);
+    let applies = scan.lock.is_some_and(|lock| waits(lock.conflict))
+        && scan.layout.table.kind == TableKind::Stored
+        && scan.probes.iter().all(is_lookup);
+    slots_of(scan.probes.iter().filter(|_| applies).flat_map(Probe::values))
+}
+
+/// Returns how many rows of each range a batch locks, unless the scan is sure to read them all.
+fn rows_per_range(scan: &Scan, wanted: Option<usize>) -> Option<usize> {
+    let Some(wanted) = wanted else {
+        return (!scan.tactics.rivals.is_empty()).then_some(SHORT_PAGE_ROWS);
+    };
+    let probe = &scan.probes[0];
+    let searched = probe.equal.len() + usize::from(!probe.bounds.is_empty());
+    let parts = key_parts(&scan.layout, probe.index).take(searched);
+    let own = scan.first..scan.first + scan.layout.table.columns.len();
+    let is_other =
+        |it| own.contains(&it) && !parts.clone().any(|part| own.start + part.column == it);
+    let filters = scan.filter.as_ref().is_some_and(|it| it.reads(is_other));
+    Some(if filters { SHORT_PAGE_ROWS } else { wanted.clamp(1, SHORT_PAGE_ROWS) })
+}
+
+impl Batch {
+    fn take(&self, scan: &Scan, spans: &mut Vec<Span>) -> VecDeque<Found> {
+        let mut rows = VecDeque::new();
+        let is_whole =
+            |span: &Span| self.first_keys(&span.range, scan).as_ref() == Some(&span.range);
+        // Another index may serve a long range better.
+        if !scan.tactics.rivals.is_empty() && !spans.iter().all(is_whole) {
+            return rows;
+        }
+        let mut done = 0;
+        if scan.backward {
+            spans.reverse();
+        }
+        while let Some(Span { range, point, .. }) = spans.get_mut(done)
+            && let Some(keys) = self.first_keys(range, scan)
+        {
+            let first = self.rows.partition_point(|row| *row.position() < keys.start);
+            let count = self.rows[first..].iter().take_while(|it| keys.contains(it.position()));
+            let found = self.rows[first..first + count.count()].iter().cloned();
+            if scan.backward {
+                rows.extend(found.rev())
+            } else {
+                rows.extend(found)
+            }
+            if keys == *range {
+                done += 1;
+            } else if scan.backward {
+                (range.end, *point) = (Some(keys.start), false);
+            } else {
+                (range.start, *point) = (keys.end.expect("an index has an end"), false);
+            }
+        }
+        spans.drain(..done);
+        if scan.backward {
+            spans.reverse();
+        }
+        rows
+    }
+
+    /// Returns the keys with which the scan of a range begins, as far as the batch has their rows.
+    fn first_keys(&self, range: &KeyRange, scan: &Scan) -> Option<KeyRange> {
+        let count = self.ranges.partition_point(|it| match scan.backward {
+            true => Some(&it.start) < range.end.as_ref(),
+            false => it.start <= range.start,
+        });
+        let keys = self.ranges[..count].last()?.and(range);
+        (!keys.is_empty() && (!scan.backward || keys.end == range.end)).then_some(keys)
+    }
+}
+
+struct BatchReader<'a> {
+    scan: &'a Scan,
+    transaction: &'a Transaction,
+    locking: Option<Locking>,
+    rows_max: usize,
+}
+
+impl BatchReader<'_> {
+    /// Returns an empty batch if another transaction is in its way.
+    async fn read(&self, spans: Vec<Span>, per_range: Option<usize>) -> Result<Batch> {
+        let (index, mut timestamp) = (self.scan.probes[0].index, None);
+        let locks_gaps = self.locking.is_some_and(|it| it.gaps);
+        let are_points = spans.iter().all(|span| span.point);
+        let ranges = Vec::from_iter(spans.into_iter().map(|span| span.range));
+        if self.locking.is_some() && !locks_gaps {
+            // Under READ COMMITTED, a locking read waits for uncommitted rows, and locks only rows.
+            let writers = Writers::find(self.transaction, &ranges, Direction::Forward).await;
+            match writers.map_err(store_error)? {
+                Writers { first: None, timestamp: now } => timestamp = Some(now),
+                Writers { .. } => return Ok(Batch::default()),
+            }
+        }
+        let read = match are_points {
+            true => self.read_points(ranges, locks_gaps).await,
+            false => self.read_ranges(ranges, per_range, locks_gaps).await,
+        };
+        let Some((ranges, entries)) = unless_locked(read)? else { return Ok(Batch::default()) };
+        let rows = entries.into_iter().map(|(key, data)| Found::new(self.scan, index, key, data));
+        let mut rows = rows.collect::<Result<Vec<Found>>>()?;
+        if index != PRIMARY || timestamp.is_some() {
+            rows.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+            let keys = Vec::from_iter(rows.iter().map(|row| row.key.clone()));
+            let Some(stored) = unless_locked(self.get(&keys, true).await)? else {
+                return Ok(Batch::default());
+            };
+            rows = with_rows(rows, stored).collect();
+            rows.sort_unstable_by(|a, b| a.position().cmp(b.position()));
+        }
+        let has_changed = timestamp.is_some_and(|it| self.transaction.has_read_past(it));
+        Ok(if has_changed { Batch::default() } else { Batch { ranges: merged(ranges), rows } })
+    }
+
+    async fn read_points(&self, ranges: Vec<KeyRange>, locks: bool) -> Read {
+        let ranges = Vec::from_iter(ranges.into_iter().take(self.rows_max));
+        let keys = Vec::from_iter(ranges.iter().map(|range| range.start.clone()));
+        let values = self.get(&keys, locks).await?;
+        Ok((ranges, super::reader::found_points(keys, values)))
+    }
+
+    async fn read_ranges(
+        &self,
+        mut ranges: Vec<KeyRange>,
+        per_range: Option<usize>,
+        locks: bool,
+    ) -> Read {
+        if per_range.is_some() && locks {
+            ranges = self.first_entries(ranges, per_range).await?.0;
+        }
+        if locks {
+            self.lock(&merged(ranges.clone()), &[]).await?;
+        }
+        self.first_entries(ranges, per_range).await
+    }
+
+    /// Reads the first entries of each range, and cuts the ranges down to the keys that it has read.
+    async fn first_entries(&self, ranges: Vec<KeyRange>, per_range: Option<usize>) -> Read {
+        let mut pages = self.read_across(&ranges).await?;
+        let mut count = pages.iter().map(|(page, _)| page.len()).sum::<usize>();
+        let direction = if self.scan.backward { Direction::Backward } else { Direction::Forward };
+        let page_rows = per_range.unwrap_or(self.rows_max / RANGES_AT_ONCE);
+        for some in ranges[pages.len()..].chunks(RANGES_AT_ONCE) {
+            if count >= self.rows_max {
+                break;
+            }
+            let reads = some.iter().map(|range| async move {
+                let scan = self.transaction.scan(range.clone(), direction, self.view());
+                let mut scan = scan.expecting(page_rows + 1);
+                Ok::<_, Error>((scan.next_page().await?, scan.is_finished()))
+            });
+            let read = try_join_all(Vec::from_iter(reads)).await?;
+            count += read.iter().map(|(page, _)| page.len()).sum::<usize>();
+            pages.extend(read);
+        }
+        let (mut known, mut entries) = (Vec::new(), Vec::new());
+        for (mut range, (mut page, is_finished)) in ranges.into_iter().zip(pages) {
+            let most = per_range.unwrap_or(usize::MAX).min(self.rows_max - entries.len());
+            if most == 0 {
+                break;
+            }
+            let is_cut = !is_finished || page.len() > most;
+            page.truncate(most);
+            match page.last().filter(|_| is_cut) {
+                Some((last, _)) if self.scan.backward => range.start = last.clone(),
+                Some((last, _)) => range.end = only(last).end,
+                None => {}
+            }
+            if self.scan.backward {
+                page.reverse();
+            }
+            known.push(range);
+            entries.append(&mut page);
+        }
+        Ok((known, entries))
+    }
+
+    /// Reads the first ranges whole, together with the keys between them, for as long as that pays.
+    /// The entries of each range come in the direction of the scan.
+    async fn read_across(&self, ranges: &[KeyRange]) -> sql_store::Result<Vec<(Entries, bool)>> {
+        let (mut pages, mut page_rows, mut count) = (Vec::new(), 2 * REQUEST_KEYS, 0);
+        let has_small_entries =
+            self.scan.probes[0].index != PRIMARY || !may_have_large_rows(self.scan);
+        while let rest @ [first, .., last] = &ranges[pages.len()..]
+            && has_small_entries
+            && count < self.rows_max
+        {
+            let keys = KeyRange { start: first.start.clone(), end: last.end.clone() };
+            let scan = self.transaction.scan(keys, Direction::Forward, self.view());
+            let mut scan = scan.expecting(page_rows);
+            let page = scan.next_page().await?;
+            let is_read = |it: &KeyRange| it.end.as_ref() <= Some(&scan.rest().start);
+            let reached =
+                if scan.is_finished() { rest.len() } else { rest.partition_point(is_read) };
+            let (read, mut page) = (page.len(), page.into_iter().peekable());
+            for range in &rest[..reached] {
+                while page.next_if(|(key, _)| *key < range.start).is_some() {}
+                let own = std::iter::from_fn(|| page.next_if(|(key, _)| range.contains(key)));
+                let mut own = Vec::from_iter(own);
+                if self.scan.backward {
+                    own.reverse();
+                }
+                count += own.len();
+                pages.push((own, true));
+            }
+            if reached < 2 || read > reached * REQUEST_KEYS {
+                break;
+            }
+            let expected = read.div_ceil(reached) * (rest.len() - reached) + REQUEST_KEYS;
+            page_rows = expected.min(self.rows_max);
+        }
+        Ok(pages)
+    }
+
+    /// Reads keys that come in ascending order. A run of consecutive keys, such as those of an
+    /// AUTO_INCREMENT column, has no gap in which another key could lie, and so counts as one range.
+    async fn get(&self, keys: &[Bytes], locks: bool) -> sql_store::Result<Vec<Option<Bytes>>> {
+        let follows = |a: &Bytes, b: &Bytes| match (a.split_last(), b.split_last()) {
+            (Some((a, before_a)), Some((b, before_b))) => {
+                before_a == before_b && a.checked_add(1) == Some(*b)
+            }
+            _ => false,
+        };
+        let (mut ranges, mut points) = (Vec::new(), Vec::new());
+        for run in keys.chunk_by(follows) {
+            match run {
+                [first, .., last] if run.len() >= CONSECUTIVE_KEYS_MIN => {
+                    ranges.push(KeyRange { start: first.clone(), end: only(last).end });
+                }
+                _ => points.extend_from_slice(run),
+            }
+        }
+        if locks {
+            self.lock(&ranges, &points).await?;
+        }
+        let scans = ranges.into_iter().map(|range| {
+            let scan = self.transaction.scan(range, Direction::Forward, self.view());
+            scan.expecting(KEYS_PER_REQUEST).collect()
+        });
+        let mut scanned =
+            try_join_all(Vec::from_iter(scans)).await?.into_iter().flatten().peekable();
+        let values = self.transaction.get_many(&points, self.view()).await?;
+        let mut points = points.into_iter().zip(values).peekable();
+        let value = |key: &Bytes| match points.next_if(|(it, _)| it == key) {
+            Some((_, value)) => value,
+            None => {
+                while scanned.next_if(|(it, _)| it < key).is_some() {}
+                scanned.next_if(|(it, _)| it == key).map(|(_, value)| value)
+            }
+        };
+        Ok(keys.iter().map(value).collect())
+    }
+
+    async fn lock(&self, ranges: &[KeyRange], keys: &[Bytes]) -> sql_store::Result<()> {
+        let Some(Locking { mode, .. }) = self.locking else { return Ok(()) };
+        self.transaction.lock_ranges(ranges, mode, Wait::No).await?;
+        self.transaction.lock(keys, mode, Wait::No).await.map(drop)
+    }
+
+    fn view(&self) -> View {
+        if self.locking.is_some() { View::Newest } else { View::Snapshot }
+    }
+}
+
+/// Ranges with all of their entries, in ascending order.
+type Read = sql_store::Result<(Vec<KeyRange>, Entries)>;
+
+fn unless_locked<T>(result: sql_store::Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(Error::WouldWait) => Ok(None),
+        result => result.map(Some).map_err(store_error),
+    }
+}
+
+/// Joins the ranges that touch.
+fn merged(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
+    ranges.dedup_by(|next, kept| {
+        let touches = kept.end.as_ref() == Some(&next.start);
+        if touches {
+            kept.end = next.end.take();
+        }
+        touches
+    });
+    ranges
+}
