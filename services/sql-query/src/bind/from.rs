@@ -79,7 +79,8 @@ impl<'a> Binder<'a> {
             JoinCondition::On(condition) => {
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (start, Clause::On);
-                for_condition(self.expression(condition)?).split_into(&mut conditions);
+                let condition = for_condition(self.expression(condition)?);
+                self.simplified(condition).split_into(&mut conditions);
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (0, Clause::From);
                 None

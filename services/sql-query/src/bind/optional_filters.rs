@@ -3,11 +3,18 @@
 //! ORMs write one statement for all combinations of filters, such as `(? = '' OR a = ?)` or
 //! `a = COALESCE(?, a)`. Either can use an index only once it has become `a = ?`.
 
+use super::Binder;
 use crate::expr::{Comparison, Expr, Op};
 use crate::plan::selectivity::Known;
 
+impl Binder<'_> {
+    pub(super) fn simplified(&mut self, condition: Expr) -> Expr {
+        simplified(&condition, &mut self.bindings.slots.known).unwrap_or(condition)
+    }
+}
+
 /// Returns a condition that holds for the same rows, if there is a simpler one.
-pub(super) fn simplified(condition: &Expr, known: &mut Known) -> Option<Expr> {
+fn simplified(condition: &Expr, known: &mut Known) -> Option<Expr> {
     match (&condition.op, condition.as_call()) {
         (Op::And, _) => with_args(condition, |arg| simplified(arg, known)),
         (Op::Or, _) => {

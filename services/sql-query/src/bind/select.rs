@@ -5,7 +5,6 @@ use sql_types::{Error, Kind, Result, Type, Value};
 use super::Binder;
 use super::branches::for_condition;
 use super::expression::column_path;
-use super::optional_filters::simplified;
 use super::scope::{Clause, Field, Scope, names};
 use crate::expr::{Expr, Op};
 use crate::plan::logical::{Block, Item, Joined, SourceKind};
@@ -86,15 +85,13 @@ impl<'a> Binder<'a> {
         if let Some(condition) = condition {
             let mut conditions = Vec::new();
             for_condition(self.expression(condition)?).split_into(&mut conditions);
-            let simplifies = self.bindings.slots.switches.simplify_conditions;
+            let folds = self.bindings.slots.switches.simplify_conditions && !self.bindings.writes;
             for mut condition in conditions {
-                if simplifies && !self.bindings.writes {
+                if folds {
                     condition = super::folding::fold_operands(condition, self.cx);
                 }
                 let condition = self.find_zero_dates(condition)?;
-                let known = &mut self.bindings.slots.known;
-                let simpler = simplifies.then(|| simplified(&condition, known)).flatten();
-                simpler.unwrap_or(condition).split_into(&mut from.conditions);
+                self.simplified(condition).split_into(&mut from.conditions);
             }
         }
         Ok(())

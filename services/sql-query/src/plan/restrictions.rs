@@ -99,7 +99,7 @@ impl Matcher<'_> {
             _ => return None,
         };
         let mut branches = Vec::new();
-        for operand in possible(any) {
+        for operand in &any.args {
             spend(CONDITION_WORK).ok()?;
             if let Some(nested) = self.branches(operand) {
                 branches.extend(nested);
@@ -240,10 +240,7 @@ impl Matcher<'_> {
         }
         match (&condition.op, condition.as_call()) {
             (Op::And, _) => condition.args.iter().for_each(|operand| self.restrict(operand, out)),
-            (Op::Or, _) => match possible(condition)[..] {
-                [only] => self.restrict(only, out),
-                _ => out.extend(self.listed(condition)),
-            },
+            (Op::Or, _) => out.extend(self.listed(condition)),
             (Op::Present, _) => out.extend(self.not_null(&condition.args[0])),
             (Op::Any(subquery, Comparison::Equal, comparators), _) => {
                 self.among_rows(&condition.args, subquery, comparators, out);
@@ -328,7 +325,7 @@ impl Matcher<'_> {
     /// Reads `a = 1 OR a = 2` as a list.
     fn listed(&self, any: &Expr) -> Option<(usize, Restriction)> {
         let (mut column, mut values) = (None, Vec::new());
-        for operand in possible(any) {
+        for operand in &any.args {
             let mut own = Vec::new();
             self.restrict(operand, &mut own);
             match &mut own[..] {
@@ -406,12 +403,6 @@ pub(super) fn value_count(choice: &Choice) -> usize {
     }
 }
 
-/// Returns the operands of an OR that may hold, or all if none may.
-fn possible(any: &Expr) -> Vec<&Expr> {
-    let operands = Vec::from_iter(any.args.iter().filter(|it| may_hold(it)));
-    if operands.is_empty() { any.args.iter().collect() } else { operands }
-}
-
 /// Returns whether a condition is false or NULL by its text, like the `1 = 0` that stands for an
 /// empty list.
 pub(crate) fn is_false(condition: &Expr) -> bool {
@@ -431,19 +422,6 @@ pub(crate) fn is_false(condition: &Expr) -> bool {
         _ => condition.as_constant().cloned(),
     };
     matches!(value, Some(Value::Null | Value::Int(0)))
-}
-
-/// Also returns false for the first half of an optional filter, `? IS NULL OR a = ?`, if a value is
-/// given. A plan serves only parameters of its own types, and NULL has a type of its own.
-fn may_hold(condition: &Expr) -> bool {
-    let Some(("isnull", [operand])) = condition.as_call() else { return !is_false(condition) };
-    match &operand.op {
-        // A zero date counts as NULL in some places.
-        _ if operand.ty.is_temporal() => true,
-        Op::Constant(value) => value.is_null(),
-        Op::Parameter(_) => operand.ty.kind == Kind::Null,
-        _ => true,
-    }
 }
 
 fn starts_with_wildcard(pattern: &Expr) -> bool {
