@@ -90,7 +90,8 @@ impl<'a> Binder<'a> {
                 if folds {
                     condition = super::folding::fold_operands(condition, self.cx);
                 }
-                from.conditions.push(self.find_zero_dates(condition)?);
+                let condition = self.find_zero_dates(condition)?;
+                self.simplified(condition).split_into(&mut from.conditions);
             }
         }
         Ok(())
