@@ -7,7 +7,7 @@
 
 use sql_types::{Context, Kind, SqlMode, TimeZone, Value};
 
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 /// The modes that decide which dates are valid, and how their fractions are rounded.
 const DATE_MODES: [SqlMode; 4] = [

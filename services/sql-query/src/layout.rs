@@ -25,11 +25,12 @@ use sql_types::{Error, Result, Value, key, row};
 
 use crate::fulltext::TextIndex;
 use crate::revision;
-use crate::schema::{Index, IndexId, IndexState, Table, TableId};
+use crate::schema::{
+    INDEX_PREFIX_BYTES, Index, IndexId, IndexState, TABLE_PREFIX_BYTES, Table, TableId,
+    index_prefix,
+};
 
 const ENTRY_FORMAT: u8 = 1;
-const TABLE_PREFIX_BYTES: usize = 9;
-pub(crate) const INDEX_PREFIX_BYTES: usize = 13;
 
 /// The rows of the original that have changed since they were copied.
 pub const CHANGE_LOG: IndexId = IndexId(u32::MAX);
@@ -99,13 +100,6 @@ pub fn auto_increment_counter(table: TableId) -> Vec<u8> {
 /// Returns the name of the counter of a table's hidden row ids.
 pub fn row_id_counter(table: TableId) -> Vec<u8> {
     [&b"r"[..], &table.0.to_be_bytes()].concat()
-}
-
-pub(crate) fn index_prefix(table: TableId, index: IndexId) -> [u8; INDEX_PREFIX_BYTES] {
-    let mut prefix = [b't'; INDEX_PREFIX_BYTES];
-    prefix[1..TABLE_PREFIX_BYTES].copy_from_slice(&table.0.to_be_bytes());
-    prefix[TABLE_PREFIX_BYTES..].copy_from_slice(&index.0.to_be_bytes());
-    prefix
 }
 
 /// A table whose indexes name columns by position.

@@ -16,13 +16,13 @@
 //! The crate knows neither sockets nor the stored catalog. It reaches both through [`Session`].
 
 mod bind;
+mod call;
+mod dml;
 mod errors;
-mod estimate;
 mod exec;
-mod explain;
-mod expr;
 mod fulltext;
 mod indexed;
+mod ir;
 pub mod layout;
 pub mod narrow;
 pub mod partition;
@@ -31,29 +31,33 @@ mod programs;
 pub mod revision;
 pub mod schema;
 mod session;
+mod settings;
+mod stack;
 mod statement;
 pub mod statistics;
 pub mod syntax;
 pub mod topics;
+mod values;
 mod write;
 
 pub use bind::row::{
     ExpressionInfo, check_new_expression, describe_expression, expression_calls, may_use_zone,
     unusual_form,
 };
-pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
-pub use bind::{native_name, with_stack};
+pub use bind::{BoundCall, expand_stored_view, expand_view, native_name, restate_view};
+pub use call::Call;
 pub use errors::store_error;
 pub use exec::{Spool, Spooled, serve_fragments};
 pub use indexed::has_offset;
-pub use plan::switches::Switches;
 pub use programs::{
-    Enclosing, Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent,
-    TriggerRows, is_about_one_row, store_local, table_in_use,
+    Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent, TriggerRows,
+    is_about_one_row, store_local, table_in_use,
 };
 pub use session::{
-    Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, Settings,
-    VariableScope,
+    Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, VariableScope,
 };
-pub use statement::{Call, Plan, Statement, evaluate, parse};
+pub use settings::{Enclosing, Settings, Switches};
+pub use stack::with_stack;
+pub use statement::{Plan, Statement, evaluate, parse};
+pub use values::variable_content;
 pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter};

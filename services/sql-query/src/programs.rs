@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use sql_store::Transaction;
 use sql_types::{Context, Error, Kind, Result, Type, Value, convert, recode};
 
-use crate::bind::without_padding;
 use crate::schema::Table;
-use crate::session::Settings;
+use crate::settings::Settings;
+use crate::values::without_padding;
 
 /// The definition of a stored program, which only the session can read.
 pub type Program = Arc<dyn Any + Send + Sync>;
@@ -118,15 +118,6 @@ pub struct TriggerRows<'a> {
     pub old: Option<&'a [Value]>,
     /// `NEW`.
     pub new: Option<&'a [Value]>,
-}
-
-/// The kind of statement within which a stored function or a trigger runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Enclosing {
-    /// A SELECT. The subqueries of the program's expressions then read the snapshot too.
-    Query,
-    /// Any other statement. They then read the newest rows under shared locks.
-    Write,
 }
 
 /// Converts a value for a variable of type `to` in the way of a column called `name`.

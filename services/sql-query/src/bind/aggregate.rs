@@ -3,43 +3,62 @@
 use sql_types::{Aggregate, Error, Result, Type, Value};
 
 use super::Binder;
-use super::literal::literal_value;
 use super::select::position;
-use crate::expr::{Expr, all_same};
-use crate::plan::{AggregateCall, SortKey};
+use crate::ir::{AggregateCall, Expr, Slot, SortKey, all_same};
+use crate::plan::Slots;
 use crate::syntax::tree as ast;
+use crate::values::literal_value;
 
-impl<'a> Binder<'a> {
-    pub(super) fn aggregate(&mut self, call: &'a ast::Call) -> Result<Expr> {
-        let invalid = || Error::new(1111, "Invalid use of group function");
-        let before: Vec<usize> = self.scopes.iter().map(|scope| scope.references).collect();
-        let resolved = self.bindings.resolved.len();
-        let nested = std::mem::replace(&mut self.scope().in_aggregate, true);
-        let mut call = self.aggregate_call(call)?;
-        self.scope().in_aggregate = nested;
+/// The aggregates of one query.
+#[derive(Default)]
+pub(crate) struct Aggregates {
+    pub calls: Vec<AggregateCall>,
+    /// Whether the arguments of one are being bound.
+    pub is_inside: bool,
+}
 
-        // An aggregate belongs to the innermost query whose columns it reads.
-        let innermost = self.scopes.len() - 1;
-        let mut depths = (0..=innermost).rev();
-        let read = depths.find(|&depth| self.scopes[depth].references > before[depth]);
-        let owner = read.filter(|&depth| self.scopes[depth].clause.allows_aggregates());
-        let scope = &mut self.scopes[owner.unwrap_or(innermost)];
-        if !scope.clause.allows_aggregates() || scope.in_aggregate {
-            return Err(invalid());
-        }
-        let same = scope.aggregates.iter().find(|known| {
+impl Aggregates {
+    pub fn has(&self, slot: Slot) -> bool {
+        self.calls.iter().any(|call| call.slot == slot)
+    }
+
+    /// Returns the slot of a call's result. Equal calls share one.
+    fn add(&mut self, call: AggregateCall, slots: &mut Slots) -> Slot {
+        let same = self.calls.iter().find(|known| {
             (&known.name, known.distinct) == (&call.name, call.distinct)
                 && known.order.is_empty()
                 && call.order.is_empty()
                 && !call.args.iter().any(|arg| arg.volatile)
                 && all_same(&known.args, &call.args)
         });
-        let slot = same.map(|known| known.slot);
-        call.slot = slot.unwrap_or_else(|| self.bindings.slots.allocate_used());
-        let result = Expr::slot(call.slot, call.aggregate.ty.clone());
-        if slot.is_none() {
-            scope.aggregates.push(call);
+        same.map(|known| known.slot).unwrap_or_else(|| {
+            let slot = slots.allocate_used();
+            self.calls.push(AggregateCall { slot, ..call });
+            slot
+        })
+    }
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn aggregate(&mut self, call: &'a ast::Call) -> Result<Expr> {
+        let invalid = || Error::new(1111, "Invalid use of group function");
+        let before: Vec<usize> = self.scopes.0.iter().map(|scope| scope.references).collect();
+        let resolved = self.bindings.resolved.len();
+        let nested = std::mem::replace(&mut self.scope().aggregates.is_inside, true);
+        let call = self.aggregate_call(call)?;
+        self.scope().aggregates.is_inside = nested;
+
+        // An aggregate belongs to the innermost query whose columns it reads.
+        let innermost = self.scopes.0.len() - 1;
+        let mut depths = (0..=innermost).rev();
+        let read = depths.find(|&depth| self.scopes.0[depth].references > before[depth]);
+        let owner = read.filter(|&depth| self.scopes.0[depth].clause.allows_aggregates());
+        let scope = &mut self.scopes.0[owner.unwrap_or(innermost)];
+        if !scope.clause.allows_aggregates() || scope.aggregates.is_inside {
+            return Err(invalid());
         }
+        let ty = call.aggregate.ty.clone();
+        let result = Expr::slot(scope.aggregates.add(call, &mut self.bindings.slots), ty);
         // A subquery that contains the call reads its result, not its arguments.
         if owner.is_some_and(|depth| depth < innermost) {
             self.bindings.resolved.truncate(resolved);

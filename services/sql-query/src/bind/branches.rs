@@ -11,7 +11,7 @@ use sql_types::{Cast, Coercibility, Context, DateReading, Function, Kind, Type};
 
 use super::date_readings::{is_null_if_of_date, marked};
 use super::readings::{Reading, reading};
-use crate::expr::{Expr, Op, PADDED};
+use crate::ir::{Expr, Op, PADDED};
 
 /// Makes the arguments of a call deliver what it reads.
 pub(super) fn branches_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {

@@ -13,9 +13,9 @@ use super::operands::{field_operands, known_value, lenient_dates};
 use super::readings::cast_reading;
 use super::scope::Field;
 use super::variables::read_for_call;
-use crate::expr::{Expr, Op};
+use crate::call::Call;
+use crate::ir::{Expr, Op};
 use crate::schema::ColumnDefault;
-use crate::statement::Call;
 use crate::syntax::tree as ast;
 
 /// Functions whose result may differ between two calls in one statement.
@@ -93,7 +93,7 @@ impl<'a> Binder<'a> {
                 let args = self.expressions(args)?;
                 match self.session_function(name, &args)? {
                     Some(call) => Ok(call),
-                    None if self.session.is_none() || Function::exists(name) => {
+                    None if !self.privileges.has_session() || Function::exists(name) => {
                         self.function(name, args)
                     }
                     None => self.unknown_call(name, args),
@@ -105,14 +105,14 @@ impl<'a> Binder<'a> {
     /// Binds a call of a function or operator of `sql_types`.
     pub(super) fn function(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
         sql_types::work::spend(100 * args.len())?;
-        if self.session.is_none() && matches!(name, "aes_encrypt" | "aes_decrypt") {
+        if !self.privileges.has_session() && matches!(name, "aes_encrypt" | "aes_decrypt") {
             // The stored values would depend on each writer's `block_encryption_mode`.
             return Err(Error::unsupported(format!("{name} in a table's definition")));
         }
         self.infer_unset_arguments(name, &mut args);
         self.record(name, &args);
         // The expressions of a table keep the rule by which their stored values were computed.
-        let is_field = name == "field" && self.session.is_some();
+        let is_field = name == "field" && self.privileges.has_session();
         let args = if is_field { field_operands(args, self.cx)? } else { args };
         let args = lenient_dates(name, self.convertible(name, unmix(name, args)?)?);
         let args = self.inexact_operands(name, args);
@@ -139,9 +139,7 @@ impl<'a> Binder<'a> {
     }
 
     fn session_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
-        let Some(session) = &self.session else {
-            return Ok(None);
-        };
+        let Some(session) = &self.privileges.session else { return Ok(None) };
         let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
         let Some(ty) = session.function_type(name, &types) else { return Ok(None) };
         self.record(name, args);
@@ -150,7 +148,7 @@ impl<'a> Binder<'a> {
         self.bindings.volatile_count += usize::from(volatile);
         let mut args = args.to_vec();
         // In a view, the current user is its definer, whom the session gets as an argument.
-        if let Some(definer) = self.definer.clone().filter(|_| name == "current_user") {
+        if let Some(definer) = self.privileges.definer.clone().filter(|_| name == "current_user") {
             args.push(self.constant(definer.into()));
         }
         Ok(Some(Expr::with_volatility(Op::Session(name.to_owned()), args, ty?, volatile)))
@@ -196,7 +194,7 @@ impl<'a> Binder<'a> {
         let cast = match name {
             "BINARY" => Cast::Binary(length),
             "CHAR" => {
-                let of_view = self.in_view.then(|| self.collation.charset());
+                let of_view = self.origin.in_view.then(|| self.origin.collation.charset());
                 Cast::Char(
                     length,
                     charset.as_deref().map(Charset::from_name).transpose()?.or(of_view),
@@ -251,7 +249,7 @@ impl<'a> Binder<'a> {
 
     /// Binds `VALUES(column)`, which is NULL outside ON DUPLICATE KEY UPDATE.
     fn inserted_value(&mut self, path: &[ast::Ident]) -> Result<Expr> {
-        let Some(existing) = self.upserted.clone() else {
+        let Some(existing) = self.targets.upserted.clone() else {
             return self.column(path).map(|_| Expr::null());
         };
         // The name may also be that of a column of the new row's alias or of the SELECT.
@@ -259,12 +257,12 @@ impl<'a> Binder<'a> {
         let qualifiers = Vec::from_iter(path.iter().rev().skip(1).rev().map(|it| &*it.value));
         let is_named = |field: &&Field| crate::schema::same_name(&field.item.name, name);
         // A subquery's own column hides that of the inserted row, and has no inserted value.
-        let mut inner = self.scopes.iter().skip(1).flat_map(|scope| &scope.fields).filter(is_named);
+        let mut inner =
+            self.scopes.0.iter().skip(1).flat_map(|scope| &scope.fields).filter(is_named);
         if inner.any(|field| field.belongs_to(&qualifiers)) {
             return self.column(path).map(|_| Expr::null());
         }
-        let mut named = self.scopes.iter().flat_map(|scope| &scope.fields).filter(is_named);
-        let found = named.find_map(|field| {
+        let found = self.scopes.fields().filter(is_named).find_map(|field| {
             let slot = field.item.expr.as_slot().filter(|slot| existing.contains(slot))?;
             Some(Expr::slot(slot + existing.len(), field.item.expr.ty.clone()).nullable())
         });

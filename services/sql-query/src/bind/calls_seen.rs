@@ -5,7 +5,7 @@ use sql_types::{Argument, Context, Kind, Type, Value};
 use super::Binder;
 use super::charsets::is_rival;
 use super::operands::is_number;
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 /// One use of a function, an operator or an aggregate, by its name in lower case.
 ///
@@ -57,7 +57,7 @@ impl Binder<'_> {
         seen.push(BoundCall { name: name.to_owned(), arguments });
     }
 
-    pub(super) fn record_conversion(&mut self, name: &str, value: &Expr, to: &Type) {
+    pub fn record_conversion(&mut self, name: &str, value: &Expr, to: &Type) {
         if self.bindings.seen.is_some() {
             self.record(name, [value, &Expr::slot(0, to.clone())]);
         }

@@ -5,7 +5,7 @@
 
 use sql_types::{Charset, Coercibility, Result, Type, recode};
 
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 /// Returns whether such text and binary strings are both among the operands.
 pub(super) fn are_mixed<'e>(operands: impl Iterator<Item = &'e Expr> + Clone) -> bool {

@@ -13,11 +13,9 @@ use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
 use super::wide::list_comparator;
-use crate::expr::{CacheId, Comparison, Expr, InList, Op};
-use crate::plan::logical::{Block, Item, SourceKind};
-use crate::plan::{Alternatives, Joinable, Limit, Membership};
-use crate::syntax::too_deep;
-use crate::syntax::tree as ast;
+use crate::ir::logical::{Block, Item, SourceKind};
+use crate::ir::{Alternatives, CacheId, Comparison, Expr, InList, Joinable, Limit, Membership, Op};
+use crate::syntax::{too_deep, tree as ast};
 
 /// A longer list of constants is searched through a hash table.
 const SHORT_LIST_MAX: usize = 8;
@@ -94,10 +92,11 @@ impl<'a> Binder<'a> {
         for (value, item) in left.iter().cycle().zip(&values) {
             self.record("in", [value, item]);
         }
-        let comparators = left.iter().zip(common).map(|(a, b)| match self.session {
-            Some(_) => list_comparator(a, b),
-            None => Comparator::new(&a.ty, b),
-        });
+        let comparators =
+            left.iter().zip(common).map(|(a, b)| match self.privileges.has_session() {
+                true => list_comparator(a, b),
+                false => Comparator::new(&a.ty, b),
+            });
         let comparators = comparators.collect::<Result<_>>()?;
         if left.len() == 1 {
             left = self.convertible("in", [left, values].concat())?;
@@ -115,7 +114,7 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn exists(&mut self, query: &'a ast::Query) -> Result<Expr> {
-        self.session("a subquery")?;
+        self.privileges.session("a subquery")?;
         let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
         if let Some(edits) = &mut self.edits {
             super::view::keep_stars(edits, query);
@@ -134,7 +133,7 @@ impl<'a> Binder<'a> {
     /// Binds `left operator ANY (query)`, which includes IN, or the same with ALL.
     pub(super) fn quantified(&mut self, test: &'a ast::Quantified) -> Result<Expr> {
         let ast::Quantified { ref left, operator, all, ref query } = *test;
-        self.session("a subquery")?;
+        self.privileges.session("a subquery")?;
         let comparison = Comparison::named(operator);
         let comparison = comparison.ok_or_else(|| Error::syntax("<=> cannot take ANY or ALL"))?;
         // All rows pass a comparison unless any row fails it.
@@ -197,7 +196,7 @@ impl<'a> Binder<'a> {
         mut block: Block,
         mut dependencies: super::Dependencies,
     ) -> Result<Expr> {
-        dependencies.outer.extend(crate::expr::slots_of(&left));
+        dependencies.outer.extend(crate::ir::slots_of(&left));
         for (value, item) in left.into_iter().zip(&block.items) {
             block.from.conditions.push(self.function("=", vec![item.expr.clone(), value])?);
         }

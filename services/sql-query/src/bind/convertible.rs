@@ -11,7 +11,8 @@ use sql_types::{Charset, Comparator, Context, Error, Kind, Result, Type, Value};
 
 use super::Binder;
 use super::charsets::is_in;
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
+use crate::values::check_charset;
 
 /// Bytes that are not UTF-8 are no error here. They match no text.
 const MATCHING: [&str; 4] = ["=", "<=>", "like", "find_in_set"];
@@ -103,26 +104,10 @@ impl Binder<'_> {
     }
 
     fn is_stored(&self) -> bool {
-        (self.session.is_none() && !self.is_new) || self.in_view || self.edits.is_some()
+        (!self.privileges.has_session() && !self.origin.is_new)
+            || self.origin.in_view
+            || self.edits.is_some()
     }
-}
-
-/// Fails with the error `code` if `value` has a character that `charset` lacks.
-pub(crate) fn check_charset(
-    value: &Value,
-    charset: Charset,
-    code: u16,
-    cx: &Context,
-) -> Result<()> {
-    let Some(lacking) = value.to_text(cx).chars().find(|&it| !charset.contains(it)) else {
-        return Ok(());
-    };
-    let message = format!(
-        "Cannot convert '{lacking}' to {}, which is the character set of another operand; \
-         convert that one with CONVERT(... USING utf8mb4)",
-        charset.name()
-    );
-    Err(Error::new(code, message))
 }
 
 /// Fails if a literal is part of an operand that gets a character set which cannot hold it.

@@ -10,14 +10,18 @@ use sql_types::{Error, Result};
 
 use super::Binder;
 use super::query::{Filled, common_types, different_widths, tail_of};
-use super::scope::{Clause, Scope};
+use super::scope::{Clause, Scope, Scopes};
 use super::select::Tail;
 use super::table::rename;
-use crate::expr::{CacheId, Expr, Op, Subquery};
-use crate::plan::logical::{Block, Item, Joined};
-use crate::plan::{Node, Operator, Recursive, Rows, append};
+use crate::ir::logical::{Block, Item, Joined};
+use crate::ir::{CacheId, Expr, Node, Op, Operator, Recursive, Rows, Subquery};
+use crate::plan::append;
 use crate::session::ResultColumn;
 use crate::syntax::tree::{self as ast, SetOperator};
+
+/// The common table expressions in sight, innermost last.
+#[derive(Default)]
+pub(crate) struct Ctes<'a>(pub(super) Vec<Cte<'a>>);
 
 pub(super) struct Cte<'a> {
     definition: &'a ast::Cte,
@@ -40,16 +44,17 @@ enum State {
     Shared(Arc<Subquery>),
 }
 
-impl<'a> Binder<'a> {
-    pub(super) fn declare_ctes(&mut self, with: Option<&'a ast::With>) -> Result<()> {
+impl<'a> Ctes<'a> {
+    /// `scopes` enclose the WITH.
+    pub fn declare(&mut self, with: Option<&'a ast::With>, scopes: &Scopes) -> Result<()> {
         let Some(with) = with else { return Ok(()) };
-        let (first, depth) = (self.ctes.len(), self.scopes.len());
+        let (first, depth) = (self.0.len(), scopes.0.len());
         for definition in &with.tables {
             let name = &definition.alias.name;
-            if self.ctes[first..].iter().any(|cte| cte.definition.alias.name == *name) {
+            if self.0[first..].iter().any(|cte| cte.definition.alias.name == *name) {
                 return Err(super::from::duplicate_alias(name));
             }
-            self.ctes.push(Cte {
+            self.0.push(Cte {
                 definition,
                 recursive: with.recursive,
                 depth,
@@ -59,10 +64,16 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
+    fn find(&self, name: &str) -> Option<usize> {
+        self.0.iter().rposition(|cte| cte.definition.alias.name == name)
+    }
+}
+
+impl<'a> Binder<'a> {
     /// While a view is expanded, notes that a name means a table of the default database.
     pub(super) fn note_bare_table(&mut self, path: &[ast::Ident]) {
         if let (Some(edits), [name]) = (&mut self.edits, path)
-            && self.ctes.iter().all(|cte| cte.definition.alias.name != name.value)
+            && self.ctes.find(&name.value).is_none()
         {
             edits.bare_tables.insert(name.span.start);
         }
@@ -70,20 +81,19 @@ impl<'a> Binder<'a> {
 
     /// Binds a reference to the common table expression `name`, if there is one.
     pub(super) fn cte_reference(&mut self, name: &str, alias: &str) -> Result<Option<Joined>> {
-        let named = |cte: &Cte| cte.definition.alias.name == name;
-        let Some(at) = self.ctes.iter().rposition(named) else { return Ok(None) };
-        if let State::Unbound = self.ctes[at].state {
+        let Some(at) = self.ctes.find(name) else { return Ok(None) };
+        if let State::Unbound = self.ctes.0[at].state {
             let (block, dependencies) = self.tracked(|binder| binder.definition(at))?;
             let is_private =
                 self.is_read_once(at) && !dependencies.volatile && block.limit.is_none();
             if is_private || super::table::is_mergeable(&block, &dependencies) {
                 return self.derived(block, dependencies, alias, "").map(Some);
             }
-            self.ctes[at].state = State::Shared(self.plan_subquery(block, dependencies));
+            self.ctes.0[at].state = State::Shared(self.plan_subquery(block, dependencies));
         }
         let (alias, first) = (alias.to_owned(), self.bindings.slots.count());
-        let directly = self.scopes.len() == self.ctes[at].depth + 1;
-        let (operator, columns, outer, stable) = match &mut self.ctes[at].state {
+        let directly = self.scopes.0.len() == self.ctes.0[at].depth + 1;
+        let (operator, columns, outer, stable) = match &mut self.ctes.0[at].state {
             State::Shared(query) => {
                 let operator =
                     Operator::Shared { query: query.clone(), alias: alias.clone(), first };
@@ -104,7 +114,7 @@ impl<'a> Binder<'a> {
                 ));
             }
             State::Unbound | State::Anchoring => {
-                let has_union = !self.ctes[at].definition.query.body.operands().is_empty();
+                let has_union = !self.ctes.0[at].definition.query.body.operands().is_empty();
                 return Err(match has_union {
                     true => misordered(name),
                     false => fault(3573, name, "should contain a UNION"),
@@ -121,44 +131,44 @@ impl<'a> Binder<'a> {
         let (first, items) = self.new_columns(names.into_iter(), types);
         let filled = Filled { node: Node::new(operator, rows), first, items };
         let (source, fields) = filled.into_source(alias, outer, stable);
-        self.add_fields(fields)?;
+        self.scopes.add_fields(fields)?;
         Ok(Some(Joined::of(source)))
     }
 
     /// Returns whether conditions may be copied into a definition, because no other reference needs
     /// its other rows. A write reads a copy, and a recursive query would compute it in each round.
     fn is_read_once(&self, at: usize) -> bool {
-        self.ctes[at].definition.references.load(Ordering::Relaxed) == 1
+        self.ctes.0[at].definition.references.load(Ordering::Relaxed) == 1
             && self.bindings.slots.switches.derived_condition_pushdown
             && !self.bindings.writes
-            && !self.ctes.iter().any(|cte| matches!(cte.state, State::Recursing { .. }))
+            && !self.ctes.0.iter().any(|cte| matches!(cte.state, State::Recursing { .. }))
     }
 
     /// Binds a definition with only the names that are visible where it stands.
     fn definition(&mut self, at: usize) -> Result<Block> {
-        let Cte { definition, recursive, depth, .. } = self.ctes[at];
-        let scopes = self.scopes.split_off(depth);
-        let ctes = self.ctes.split_off(at + usize::from(recursive));
+        let Cte { definition, recursive, depth, .. } = self.ctes.0[at];
+        let scopes = self.scopes.0.split_off(depth);
+        let ctes = self.ctes.0.split_off(at + usize::from(recursive));
         let mut block = self.apart(|binder| match recursive {
             true => binder.nested(|binder| binder.recursive_definition(at)),
             false => binder.query(&definition.query),
         })?;
-        self.scopes.extend(scopes);
-        self.ctes.extend(ctes);
-        self.ctes[at].state = State::Unbound;
+        self.scopes.0.extend(scopes);
+        self.ctes.0.extend(ctes);
+        self.ctes.0[at].state = State::Unbound;
         rename(&mut block.items, definition.alias.columns.iter())?;
         Ok(block)
     }
 
     fn recursive_definition(&mut self, at: usize) -> Result<Block> {
-        let ast::Cte { alias, query, .. } = self.ctes[at].definition;
+        let ast::Cte { alias, query, .. } = self.ctes.0[at].definition;
         let (name, operands) = (&alias.name, query.body.operands());
-        self.ctes[at].state = State::Anchoring;
+        self.ctes.0[at].state = State::Anchoring;
         if operands.is_empty() || operands.iter().any(|part| part.operator != SetOperator::Union) {
             return self.query(query);
         }
-        let (id, known) = (CacheId::new(), self.ctes.len());
-        self.declare_ctes(query.with.as_ref())?;
+        let (id, known) = (CacheId::new(), self.ctes.0.len());
+        self.ctes.declare(query.with.as_ref(), &self.scopes)?;
         let (mut anchors, mut steps): (Vec<Rows>, Vec<Rows>) = (Vec::new(), Vec::new());
         let mut items = Vec::new();
         let ((), dependencies) = self.tracked(|binder| {
@@ -170,7 +180,7 @@ impl<'a> Binder<'a> {
                     grouped = bound.0.grouping.is_some() || !bound.0.windows.is_empty();
                     Ok(bound)
                 })?;
-                if let State::Recursing { references: 1.., .. } = binder.ctes[at].state {
+                if let State::Recursing { references: 1.., .. } = binder.ctes.0[at].state {
                     if grouped {
                         let what = "can contain neither aggregation nor window functions in \
                                     recursive query block";
@@ -192,11 +202,11 @@ impl<'a> Binder<'a> {
                     .collect();
                 rename(&mut items, alias.columns.iter())?;
                 let columns = items.iter().cloned().map(Item::into_column).collect();
-                binder.ctes[at].state = State::Recursing { id, columns, references: 0 };
+                binder.ctes.0[at].state = State::Recursing { id, columns, references: 0 };
             }
             Ok(())
         })?;
-        self.ctes.truncate(known);
+        self.ctes.0.truncate(known);
         let tail = tail_of(query);
         if steps.is_empty() {
             return self.query(query);
@@ -235,7 +245,7 @@ impl<'a> Binder<'a> {
         let node = Node::new(Operator::Recursive(Box::new(recursive)), 100.0);
         let filled = Filled { node, first, items };
         let (source, fields) = filled.into_source(String::new(), dependencies.outer, false);
-        self.scopes.push(Scope { fields, ..Scope::new(Clause::Items) });
+        self.scopes.enter(Scope { fields, ..Scope::new(Clause::Items) });
         self.wildcard(&[])?;
         Ok(self.finish(Block { from: Joined::of(source), ..Block::default() }, false, tail)?.0)
     }

@@ -6,7 +6,7 @@ use sql_types::{DateReading, Function, Kind, Result, Type};
 
 use super::Binder;
 use super::readings::{compares, text_arguments};
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 const OPERATORS: [&str; 7] = ["=", "<>", "<", "<=", ">", ">=", "<=>"];
 
@@ -20,7 +20,7 @@ impl Binder<'_> {
                 && matches!(other.ty.kind, Kind::DateTime | Kind::Timestamp)
                 && !other.is_fixed()
         };
-        let is_compared = self.session.is_some() && OPERATORS.contains(&name);
+        let is_compared = self.privileges.has_session() && OPERATORS.contains(&name);
         match &args[..] {
             [a, b] if is_compared && (is_cast(a, b) || is_cast(b, a)) => {
                 dates_without_nulls(name, args)

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use sql_types::work::spend;
 use sql_types::{Collation, Error, Kind, Result, Type};
 
+use super::Binder;
 use super::branches::{as_text, for_condition};
-use super::variables::is_changing_number;
-use super::{Binder, with_stack};
-use crate::expr::{CacheId, Expr, Op, Subquery};
+use crate::ir::{CacheId, Expr, Op, Subquery, is_changing_number};
+use crate::stack::with_stack;
 use crate::syntax::tree::{self as ast, Factor, QueryBody};
 use crate::syntax::{DEPTH_MAX, too_deep};
 
@@ -38,11 +38,11 @@ impl<'a> Binder<'a> {
     }
 
     fn positioned(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
-        let Some(depth) = self.scopes.len().checked_sub(1) else { return self.compound(expr) };
-        let outer = self.scopes[depth].position;
-        self.scopes[depth].position = outer.of(expr);
+        let Some(depth) = self.scopes.0.len().checked_sub(1) else { return self.compound(expr) };
+        let outer = self.scopes.0[depth].position;
+        self.scopes.0[depth].position = outer.of(expr);
         let bound = self.compound(expr);
-        self.scopes.get_mut(depth).into_iter().for_each(|scope| scope.position = outer);
+        self.scopes.0.get_mut(depth).into_iter().for_each(|scope| scope.position = outer);
         bound
     }
 
@@ -109,7 +109,7 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn subquery(&mut self, query: &'a ast::Query) -> Result<Arc<Subquery>> {
-        self.session("a subquery")?;
+        self.privileges.session("a subquery")?;
         let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
         Ok(self.plan_subquery(block, dependencies))
     }
@@ -134,7 +134,7 @@ impl<'a> Binder<'a> {
 /// Returns whether a subquery without tables has no clause, and only an expression that calls a
 /// stored function. Its result must not be kept for later rows.
 fn is_one_call(subquery: &Subquery) -> bool {
-    matches!(subquery.rows.node.operator, crate::plan::Operator::Values { ref rows, .. } if rows.len() == 1)
+    matches!(subquery.rows.node.operator, crate::ir::Operator::Values { ref rows, .. } if rows.len() == 1)
         && matches!(&subquery.rows.outputs[..], [only] if only.calls_function())
 }
 

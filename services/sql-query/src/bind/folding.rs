@@ -2,7 +2,7 @@
 
 use sql_types::{Context, Kind, Value};
 
-use crate::expr::{Comparison, Expr, Op};
+use crate::ir::{Comparison, Expr, Op};
 
 /// These cost little, and depend on no setting but `sql_mode`.
 const FOLDED: [&str; 5] = ["+", "-", "*", "date_add", "date_sub"];

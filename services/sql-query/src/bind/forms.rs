@@ -5,7 +5,8 @@
 
 use sql_types::{Kind, Type};
 
-use super::{Binder, with_stack};
+use super::Binder;
+use crate::stack::with_stack;
 use crate::syntax::tree::{Call, Case, Expr, Literal};
 
 /// The most characters of a number.

@@ -2,12 +2,13 @@
 
 use sql_types::{Error, Result, Type};
 
+use super::Binder;
 use super::branches::for_condition;
 use super::scope::{Clause, Field, ambiguous, names};
-use super::{Binder, with_stack};
-use crate::expr::{Expr, Op};
-use crate::plan::logical::{Joined, Member};
+use crate::ir::logical::{Joined, Member};
+use crate::ir::{Expr, Op};
 use crate::schema::same_name;
+use crate::stack::with_stack;
 use crate::syntax::rewrite::Edit;
 use crate::syntax::tree::{self as ast, Factor, JoinCondition, JoinKind};
 
@@ -16,31 +17,13 @@ const TABLES_MAX: usize = 61;
 
 impl<'a> Binder<'a> {
     /// Binds the tables, and adds their columns to the current scope.
-    pub(super) fn from(&mut self, tables: &'a [ast::Joins]) -> Result<Joined> {
+    pub fn from(&mut self, tables: &'a [ast::Joins]) -> Result<Joined> {
         let mut joined = Joined::default();
         for table in tables {
             joined.absorb(self.joins(table)?);
             check_size(&joined)?;
         }
         Ok(joined)
-    }
-
-    /// Adds the columns of one table to the current scope.
-    pub(super) fn add_fields(&mut self, fields: Vec<Field>) -> Result<()> {
-        let known = &mut self.scope().fields;
-        if let Some(Field { item, database, .. }) = fields.first() {
-            let clashes = |other: &Field| {
-                other.item.table_alias == item.table_alias
-                    && (other.database == *database
-                        || other.database.is_empty()
-                        || database.is_empty())
-            };
-            if known.iter().any(clashes) {
-                return Err(duplicate_alias(&item.table_alias));
-            }
-        }
-        known.extend(fields);
-        Ok(())
     }
 
     fn joins(&mut self, tables: &'a ast::Joins) -> Result<Joined> {

@@ -7,9 +7,8 @@ use sql_types::{Error, Result, SqlMode, Type};
 
 use super::Binder;
 use super::scope::Field;
-use crate::expr::{Expr, Op, Slot, slots_of};
-use crate::plan::Edge;
-use crate::plan::logical::{Block, Joined, Member};
+use crate::ir::logical::{Block, Joined, Member};
+use crate::ir::{Edge, Expr, Op, Slot, slots_of};
 
 impl Binder<'_> {
     pub(super) fn complete_grouping(

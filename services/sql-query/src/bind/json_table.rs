@@ -4,13 +4,13 @@ use sql_types::{
     Argument, Charset, Collation, Declaration, Error, Function, Kind, Result, Type, Value,
 };
 
-use super::literal::literal_value;
+use super::Binder;
 use super::query::Filled;
-use super::{Binder, with_stack};
-use crate::expr::Expr;
-use crate::plan::logical::{Item, Joined};
-use crate::plan::{JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
+use crate::ir::logical::{Item, Joined};
+use crate::ir::{Expr, JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
+use crate::stack::with_stack;
 use crate::syntax::tree::{self as ast, Fallback};
+use crate::values::literal_value;
 
 #[rustfmt::skip]
 const KINDS: [(&str, Kind); 25] = [
@@ -42,7 +42,7 @@ impl<'a> Binder<'a> {
         let node = Node::new(Operator::JsonTable(Box::new(table)), 10.0);
         let (source, fields) =
             Filled { node, first, items }.into_source(alias, dependencies.outer, true);
-        self.add_fields(fields)?;
+        self.scopes.add_fields(fields)?;
         Ok(Joined::of(source))
     }
 

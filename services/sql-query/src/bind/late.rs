@@ -8,8 +8,7 @@
 
 use sql_types::{Coercibility, Kind, Type};
 
-use crate::expr::{Expr, Op};
-use crate::plan::{Node, Operator};
+use crate::ir::{Expr, Node, Op, Operator};
 
 pub(super) fn is_late(operand: &Expr) -> bool {
     match &operand.op {

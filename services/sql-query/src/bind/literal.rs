@@ -1,15 +1,15 @@
 //! Literals, parameters and system variables.
 
-use bytes::Bytes;
 use sql_types::{
     Cast, Charset, Coercibility, Collation, Context, Error, Function, Kind, Result, Type, Value,
 };
 
 use super::Binder;
-use crate::expr::{CacheId, Expr, Op};
 use crate::indexed::has_offset;
+use crate::ir::{CacheId, Expr, Op};
 use crate::session::VariableScope;
 use crate::syntax::tree::{self as ast, Literal};
+use crate::values::literal_value;
 
 /// Returns the type of a parameter. It does not depend on the value's size, so that a plan can be
 /// reused with other values.
@@ -29,10 +29,12 @@ pub(crate) fn parameter_type(value: &Value, collation: Collation) -> Type {
 impl<'a> Binder<'a> {
     pub(super) fn constant(&self, value: Value) -> Expr {
         let value = match value {
-            Value::Text(bytes) if self.collation == Collation::Binary => Value::Binary(bytes),
+            Value::Text(bytes) if self.origin.collation == Collation::Binary => {
+                Value::Binary(bytes)
+            }
             value => value,
         };
-        let ty = Type::of(&value, self.collation).with_nullable(value.is_null());
+        let ty = Type::of(&value, self.origin.collation).with_nullable(value.is_null());
         Expr::constant(value, ty)
     }
 
@@ -75,7 +77,7 @@ impl<'a> Binder<'a> {
         let mut strict = Context::new(self.cx.now_micros, 0);
         (strict.mode, strict.strict) = (self.cx.mode, true);
         // A definition can have an offset only if it was made in UTC.
-        if self.session.is_some() && !self.in_view && has_offset(&Value::from(text)) {
+        if self.privileges.has_session() && !self.origin.in_view && has_offset(&Value::from(text)) {
             strict.zone = self.cx.zone.clone();
             self.bindings.reads_variables = true;
         }
@@ -97,7 +99,7 @@ impl<'a> Binder<'a> {
             _ => (VariableScope::Default, path.join(".")),
         };
         self.bindings.reads_variables = true;
-        let value = self.session("a variable")?.system_variable(scope, &name)?;
+        let value = self.privileges.session("a variable")?.system_variable(scope, &name)?;
         let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
         if ty.is_string() {
             ty.coercibility = Coercibility::System;
@@ -129,17 +131,4 @@ fn has_form_of(kind: &str, text: &str) -> bool {
         "time" => !is_packed && !text.trim_start().trim_start_matches('-').contains(['-', '/']),
         _ => is_packed || numbers().count() > 3,
     }
-}
-
-pub(super) fn literal_value(literal: &Literal) -> Result<Value> {
-    Ok(match literal {
-        Literal::Null => Value::Null,
-        Literal::Boolean(truth) => Value::from(*truth),
-        Literal::Number(digits) => Value::number(digits)?,
-        Literal::Text(text) => Value::from(&**text),
-        Literal::Bytes(bytes) => Value::Binary(Bytes::copy_from_slice(bytes)),
-        Literal::Hex(digits) => Value::hex_literal(digits)?,
-        Literal::Bits(digits) => Value::bit_literal(digits)?,
-        Literal::Parameter(_) => return Err(Error::syntax("a parameter (?) is not a literal")),
-    })
 }

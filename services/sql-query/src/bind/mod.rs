@@ -5,6 +5,7 @@
 //! that uses them, so that its conditions can use their indexes.
 
 mod aggregate;
+pub(crate) mod assignment;
 mod branches;
 mod call;
 mod calls_seen;
@@ -18,53 +19,55 @@ mod folding;
 mod forms;
 mod from;
 mod grouping;
-mod joined_update;
 mod json_table;
 mod late;
 mod literal;
 mod operands;
 mod optional_filters;
-mod privileges;
+pub(crate) mod partition;
+pub(crate) mod privileges;
 mod programs;
 mod query;
 mod readings;
 pub(crate) mod row;
-mod scope;
+pub(crate) mod scope;
 mod search;
-mod select;
-mod table;
+pub(crate) mod select;
+pub(crate) mod table;
 mod variables;
 mod view;
 mod wide;
 mod window;
-mod write;
-mod write_order;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use sql_types::{Collation, Context, Error, Result, Type};
 
-use crate::expr::{CacheId, Expr, Slot, Subquery};
-use crate::plan::logical::Block;
-use crate::plan::{Alternatives, Lock, Slots, plan_block};
+use crate::call::Call;
+use crate::ir::logical::Block;
+use crate::ir::partition::Partitioner;
+use crate::ir::{Alternatives, CacheId, Expr, Lock, Slot, Subquery, ViewCheck};
+use crate::plan::{Slots, plan_block};
 use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
-use crate::statement::Call;
+use crate::stack::with_stack;
 use crate::syntax::rewrite::Edits;
 use crate::syntax::{too_deep, tree};
+use cte::Ctes;
+use privileges::NamedInView;
+use privileges::Privileges;
+use scope::{Scope, Scopes};
+use table::Targets;
 
-pub(crate) use call::dependent_call;
+pub(crate) use assignment::{bulk_rows, copied_form};
 pub use calls_seen::BoundCall;
-pub(crate) use convertible::check_charset;
 pub(crate) use literal::parameter_type;
 pub use programs::native_name;
 pub(crate) use programs::{result_type, returned_form};
 pub(crate) use scope::Clause;
-pub use variables::variable_content;
-pub(crate) use variables::{sent_type, without_padding};
+pub(crate) use variables::sent_type;
 pub use view::{expand_stored_view, expand_view, restate_view};
-pub(crate) use write::{bulk_rows, copied_form};
 
 /// Limits on what views and common table expressions can expand to.
 const QUERY_DEPTH_MAX: usize = 63;
@@ -98,7 +101,7 @@ pub(crate) struct Bindings {
     /// The lock on tables that have no locking clause.
     pub default_lock: Option<Lock>,
     /// Each use of a stored table so far, in order.
-    uses: Vec<TableId>,
+    pub uses: Vec<TableId>,
     /// Whether a derived table, a view or a subquery reads a table that the statement changes.
     reads_target: bool,
     /// Whether such a derived table or view is materialized.
@@ -106,13 +109,12 @@ pub(crate) struct Bindings {
     /// The types of the user variables that the statement has assigned so far.
     assigned: HashMap<String, Type>,
     /// Every slot that a name has resolved to, in order.
-    resolved: Vec<Slot>,
-    /// The tables and views that views name, with their slots and with the definer in force.
-    in_views: Vec<(TableName, std::ops::Range<Slot>, Option<String>)>,
+    pub resolved: Vec<Slot>,
+    pub in_views: Vec<NamedInView>,
     /// For each table of a view that has a CHECK OPTION: the check, and whether the view has joins.
-    view_checks: Vec<(crate::write::ViewCheck, bool)>,
+    pub view_checks: Vec<(ViewCheck, bool)>,
     /// The first slots of the tables that are named with PARTITION, each with its partitions.
-    partitions: Vec<(Slot, Arc<crate::partition::Partitioner>)>,
+    pub partitions: Vec<(Slot, Arc<Partitioner>)>,
     /// How many volatile expressions and queries there are so far.
     volatile_count: usize,
     /// How many of them are calls of stored functions.
@@ -132,8 +134,8 @@ impl Bindings {
     ///
     /// A statement that writes while it still evaluates expressions must not meet its own changes
     /// in a derived table. So that has to be a copy, as it always is in MySQL.
-    pub fn restart_for_copies(&mut self, plan: &crate::write::ChangePlan) -> bool {
-        let restarts = self.reads_target && plan.may_write_early();
+    pub fn restart_for_copies(&mut self, may_write_early: bool) -> bool {
+        let restarts = self.reads_target && may_write_early;
         if restarts {
             let (seen, default_lock) = (self.seen.take().map(|_| Vec::new()), self.default_lock);
             let fresh = Bindings::new(std::mem::take(&mut self.parameters), self.assigns);
@@ -153,39 +155,41 @@ impl Bindings {
     }
 }
 
+/// Binds one text: a statement, a view, or an expression of a table's definition.
 pub(crate) struct Binder<'a> {
-    /// There is none for the expressions of a table's definition.
-    session: Option<&'a mut dyn Session>,
-    cx: &'a Context,
-    bindings: &'a mut Bindings,
+    pub cx: &'a Context,
+    pub bindings: &'a mut Bindings,
+    pub origin: Origin,
+    pub privileges: Privileges<'a>,
+    pub scopes: Scopes<'a>,
+    pub ctes: Ctes<'a>,
+    pub targets: Targets,
+    /// While a view is expanded: the changes of its text.
+    edits: Option<Edits>,
+}
+
+/// What the meaning of a text depends on.
+#[derive(Default)]
+pub(crate) struct Origin {
     database: Option<String>,
+    /// The collation of literals: that of the connection, or of the view.
+    collation: Collation,
     in_view: bool,
     /// Whether the expression of a table's definition is being defined, rather than stored.
     is_new: bool,
     /// In the ORDER BY of an expanded view, a name that could be a column or an alias is the alias.
     prefers_aliases: bool,
-    /// The collation of literals: that of the connection, or of the view.
-    collation: Collation,
-    /// While a view is expanded: the changes of its text.
-    edits: Option<Edits>,
-    /// The user whose privileges count, if it is not the session's.
-    definer: Option<String>,
-    /// The authors of the enclosing views, up to the one that names that user.
-    authors: crate::schema::Authors,
-    /// The enclosing queries, innermost last.
-    scopes: Vec<scope::Scope<'a>>,
-    ctes: Vec<cte::Cte<'a>>,
+}
 
-    /// While the tables of an UPDATE or DELETE are bound, the privileges that they need are not
-    /// known yet. Their names and slots are collected here.
-    unchecked: Option<Vec<(TableName, std::ops::Range<Slot>)>>,
-    changed: privileges::Changed,
-    /// The tables that the statement changes, which its subqueries may not read.
-    targets: Vec<(TableId, String)>,
-    /// The subqueries of such a statement may read its table under another alias.
-    inserts_one_row: bool,
-    /// In ON DUPLICATE KEY UPDATE: the slots of the existing row, which those of the new follow.
-    upserted: Option<std::ops::Range<Slot>>,
+impl Origin {
+    pub fn table_name(&self, path: &[&str]) -> Result<TableName> {
+        let (database, name) = match *path {
+            [name] => (self.database.clone().ok_or_else(Error::no_database)?, name),
+            [database, name] => (database.to_owned(), name),
+            _ => return Err(Error::syntax(format_args!("'{}' names no table", path.join(".")))),
+        };
+        Ok(TableName { database, name: name.to_owned() })
+    }
 }
 
 /// What a part of a statement depends on.
@@ -209,42 +213,18 @@ impl<'a> Binder<'a> {
         if let Some(session) = &session {
             bindings.slots.switches = session.settings().optimizer;
         }
-        Binder {
-            session,
-            cx,
-            bindings,
-            database,
-            in_view: false,
-            is_new: false,
-            prefers_aliases: false,
-            collation: cx.collation,
-            edits: None,
-            definer: None,
-            authors: Default::default(),
-            scopes: Vec::new(),
-            ctes: Vec::new(),
-
-            unchecked: None,
-            changed: privileges::Changed::default(),
-            targets: Vec::new(),
-            inserts_one_row: false,
-            upserted: None,
-        }
+        let origin = Origin { database, collation: cx.collation, ..Origin::default() };
+        let privileges = Privileges::new(session);
+        let (scopes, ctes, targets, edits) = Default::default();
+        Binder { cx, bindings, origin, privileges, scopes, ctes, targets, edits }
     }
 
     /// Binds an expression that belongs to no query.
     pub fn lone_expression(&mut self, expr: &'a tree::Expr) -> Result<Expr> {
-        self.scopes.push(scope::Scope::new(Clause::Assignment));
+        self.scopes.enter(Scope::new(Clause::Assignment));
         let bound = self.expression(expr)?;
-        self.scopes.pop();
+        self.scopes.0.pop();
         Ok(bound)
-    }
-
-    /// `what` is the construct that needs the session.
-    fn session(&mut self, what: &str) -> Result<&mut (dyn Session + 'a)> {
-        self.session.as_deref_mut().ok_or_else(|| {
-            Error::new(3102, format!("An expression of a table's definition cannot contain {what}"))
-        })
     }
 
     /// Notes that the statement reads `expr`, which a name resolved to.
@@ -266,16 +246,14 @@ impl<'a> Binder<'a> {
         let (uses_before, stored_count) = (self.bindings.uses.len(), self.bindings.stored_count);
         let bound = bind(self)?;
         // An aggregate in a subquery may belong to an enclosing query.
-        let is_outer = |slot: &Slot| {
-            *slot < first_own || self.scopes.iter().any(|scope| scope.has_aggregate(*slot))
-        };
+        let is_outer = |slot: &Slot| *slot < first_own || self.scopes.has_aggregate(*slot);
         let mut outer: Vec<Slot> =
             self.bindings.resolved[mark..].iter().copied().filter(is_outer).collect();
         outer.sort_unstable();
         outer.dedup();
         let volatile = self.bindings.volatile_count > volatile_count;
         let uses = &self.bindings.uses[uses_before..];
-        let reads_target = self.targets.iter().any(|(id, _)| uses.contains(id));
+        let reads_target = self.targets.is_any_of(uses);
         self.bindings.reads_target |= reads_target;
         let is_materialized = built_in(&*self.bindings) > built_in_before
             || reads_target && self.bindings.copies_targets;
@@ -327,10 +305,4 @@ impl<'a> Binder<'a> {
     fn may_rewrite(&self, subquery: &Dependencies) -> bool {
         !subquery.volatile && !self.bindings.calls_functions && !self.bindings.writes
     }
-}
-
-/// Runs one level of a recursion, on a new stack if little is left. What is left is enough to walk
-/// or evaluate an expression of the greatest height.
-pub fn with_stack<T>(run: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(768 << 10, 4 << 20, run)
 }

@@ -11,14 +11,15 @@ use super::expression::without_json;
 use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
 use super::readings::Reading;
 use super::scope::Clause;
-use crate::expr::{Comparison, Expr, Op};
+use crate::ir::{Comparison, Expr, Op};
 
 impl Binder<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
         self.infer_unset(&mut operands);
         let mut operands = self.exact_operands(operands)?;
-        let scope = self.scopes.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
+        let scope =
+            self.scopes.0.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
         let Some(is_wanted) = scope.and_then(|scope| scope.position.own) else {
             return self.adapted_comparison(name, operands);
         };
@@ -55,7 +56,7 @@ impl Binder<'_> {
         operands: &[Expr],
         is_wanted: bool,
     ) -> Result<Option<Expr>> {
-        let is_searched = |it: &&Expr| it.ty.kind == Kind::Time && self.has_index(it);
+        let is_searched = |it: &&Expr| it.ty.kind == Kind::Time && self.scopes.has_index(it);
         let column = operands.iter().find(is_searched);
         let repeats = operands.iter().all(|it| !it.volatile && !it.calls_function());
         let Some(column) = column.filter(|_| repeats && operands.iter().any(is_short_time)) else {
@@ -75,7 +76,7 @@ impl Binder<'_> {
 
     fn adapted_comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
         // The expressions of a table keep the rules by which their stored values were computed.
-        if self.session.is_some() {
+        if self.privileges.has_session() {
             if name == "between" {
                 operands = unmix(name, operands)?;
             }
@@ -83,7 +84,7 @@ impl Binder<'_> {
         }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
-        if is_list && self.session.is_some() {
+        if is_list && self.privileges.has_session() {
             self.adapt_list(&mut operands)?;
         }
         for value in &mut operands[1..] {
@@ -123,7 +124,7 @@ impl Binder<'_> {
     /// Binds the test of one branch of `CASE operand WHEN value`. No constant takes the type of a
     /// column there, but any string is read as a time if the operand is one.
     pub(super) fn case_test(&mut self, operand: Expr, value: Expr) -> Result<Expr> {
-        let pair = if self.session.is_none() {
+        let pair = if !self.privileges.has_session() {
             vec![operand, value]
         } else if operand.ty.kind == Kind::Time && value.ty.is_text() {
             vec![operand.clone(), self.as_operand(&value, &operand)?]
@@ -142,7 +143,7 @@ impl Binder<'_> {
             let ty = a.ty.clone().with_nullable(true);
             let same_if_equal = Expr::new(Op::Case, vec![test, a.clone(), Expr::null()], ty);
             return self.function("nullif", vec![a, same_if_equal]);
-        } else if self.session.is_none() {
+        } else if !self.privileges.has_session() {
             return self.function("nullif", vec![a, b]);
         } else if is_year(&a, &b) {
             let test = self.adapted_comparison("=", vec![a.clone(), b])?;
@@ -190,7 +191,7 @@ impl Binder<'_> {
             Kind::Time => how == Comparison::Equal && is_short_time(value),
             _ => decides && column.ty.has_date() && value.ty.is_integer() && is_late(value),
         };
-        if !converts || !self.has_index(column) {
+        if !converts || !self.scopes.has_index(column) {
             return Ok(value.clone());
         }
         let converted = self.as_operand(value, column)?;
@@ -199,16 +200,6 @@ impl Binder<'_> {
             true => self.function("greatest", vec![converted, value.clone()]),
             false => Ok(converted),
         }
-    }
-
-    fn has_index(&self, column: &Expr) -> bool {
-        let scope = self.scopes.last();
-        let items = scope.into_iter().flat_map(|scope| &scope.fields).map(|field| &field.item);
-        let mut own = items.filter(|it| column.as_slot().is_some() && it.expr.is_same(column));
-        own.find_map(|item| item.origin.as_ref()).is_some_and(|(table, at)| {
-            let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
-            parts.any(|part| part.column == table.columns[*at].id)
-        })
     }
 
     fn adapted(&mut self, value: &Expr, column: &Expr) -> Result<Expr> {

@@ -4,7 +4,7 @@
 //! `a = COALESCE(?, a)`. Either can use an index only once it has become `a = ?`.
 
 use super::Binder;
-use crate::expr::{Comparison, Expr, Op};
+use crate::ir::{Comparison, Expr, Op};
 use crate::plan::selectivity::Known;
 
 impl Binder<'_> {

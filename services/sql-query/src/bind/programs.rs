@@ -1,17 +1,16 @@
 //! Binds the variables of stored programs, and calls of stored functions.
 
-use super::select::undeclared;
-use std::sync::Arc;
-
-use sql_types::{Coercibility, Error, Function, Kind, Level, Result, Type};
-
 use super::Binder;
-use super::write::stored_form;
-use crate::expr::{Expr, Op};
-use crate::plan::logical::Block;
+use super::assignment::stored_form;
+use super::select::undeclared;
+use crate::ir::logical::Block;
+use crate::ir::{Expr, Op};
 use crate::programs::StoredCall;
 use crate::schema::TableName;
 use crate::session::Privilege;
+use std::sync::Arc;
+
+use sql_types::{Coercibility, Error, Function, Kind, Level, Result, Type};
 
 impl Binder<'_> {
     /// Returns the variable that a name means. It hides any column, but a view sees none.
@@ -27,7 +26,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn find_local(&mut self, path: &[&str]) -> Result<Option<(usize, Type)>> {
-        let session = self.session.as_deref_mut().filter(|_| !self.in_view);
+        let session = self.privileges.session.as_deref_mut().filter(|_| !self.origin.in_view);
         session.and_then(|it| it.programs()).map_or(Ok(None), |programs| programs.local(path))
     }
 
@@ -46,15 +45,16 @@ impl Binder<'_> {
         (database, name): (Option<&str>, &str),
         args: Vec<Expr>,
     ) -> Result<Expr> {
-        self.session("a stored function")?;
+        self.privileges.session("a stored function")?;
         if let (Some(edits), None) = (&mut self.edits, database) {
             edits.bare_functions.insert(name.to_lowercase());
         }
-        let database = database.or(self.database.as_deref()).ok_or_else(Error::no_database)?;
+        let database =
+            database.or(self.origin.database.as_deref()).ok_or_else(Error::no_database)?;
         let name = TableName { database: database.to_owned(), name: name.to_owned() };
         let shown = format!("{}.{}", name.database, name.name);
-        let function = self.session("a stored function")?.stored_function(&name);
-        self.check_privilege(Privilege::Execute, &name)?;
+        let function = self.privileges.session("a stored function")?.stored_function(&name);
+        self.privileges.check(Privilege::Execute, &name)?;
         let missing = || Error::new(1305, format!("FUNCTION {shown} does not exist"));
         let function = function.ok_or_else(missing)?;
         if function.parameters.len() != args.len() {
@@ -78,7 +78,7 @@ impl Binder<'_> {
         self.bindings.volatile_stored_count += usize::from(volatile);
         self.bindings.stored_count += 1;
         self.bindings.calls_functions = true;
-        let (invoker, authors) = (self.definer.clone(), self.authors.clone());
+        let (invoker, authors) = (self.privileges.definer.clone(), self.privileges.authors.clone());
         let call = StoredCall { program: function.program, invoker, authors };
         Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
     }

@@ -6,9 +6,9 @@ use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
 use super::table::as_column;
 use super::{Binder, Bindings};
-use crate::expr::{Expr, Slot};
-use crate::plan::logical::{Block, Branch, Item, Joined, SetOperation, Source, SourceKind};
-use crate::plan::{Node, Operator, Rows, plan_block};
+use crate::ir::logical::{Block, Branch, Item, Joined, SetOperation, Source, SourceKind};
+use crate::ir::{Expr, Node, Operator, Rows, Slot};
+use crate::plan::plan_block;
 use crate::syntax::rewrite::Edit;
 use crate::syntax::too_deep;
 use crate::syntax::tree::{self as ast, Operand, QueryBody, SetOperator};
@@ -30,7 +30,7 @@ impl<'a> Binder<'a> {
     }
 
     /// `outer` follows the parentheses around the query. Also returns the columns of its FROM.
-    pub(super) fn query_with_fields(
+    pub fn query_with_fields(
         &mut self,
         query: &'a ast::Query,
         outer: Tail<'a>,
@@ -44,10 +44,10 @@ impl<'a> Binder<'a> {
             tail.order = if outer.order.is_empty() { tail.order } else { outer.order };
         }
         self.nested(|binder| {
-            let (known, volatile_before) = (binder.ctes.len(), binder.bindings.volatile_count);
-            binder.declare_ctes(query.with.as_ref())?;
+            let (known, volatile_before) = (binder.ctes.0.len(), binder.bindings.volatile_count);
+            binder.ctes.declare(query.with.as_ref(), &binder.scopes)?;
             let (mut block, fields) = binder.body(&query.body, tail)?;
-            binder.ctes.truncate(known);
+            binder.ctes.0.truncate(known);
             let Bindings { volatile_count, calls_functions, assigns, writes, .. } =
                 *binder.bindings;
             block.is_deterministic =
@@ -92,7 +92,7 @@ impl<'a> Binder<'a> {
         (source, fields): (Source, Vec<Field>),
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        self.scopes.push(Scope { fields, ..Scope::new(Clause::Items) });
+        self.scopes.enter(Scope { fields, ..Scope::new(Clause::Items) });
         self.wildcard(&[])?;
         let block = Block { from: Joined::of(source), ..Block::default() };
         Ok((self.finish(block, false, tail)?.0, Vec::new()))
@@ -195,7 +195,7 @@ impl<'a> Binder<'a> {
     }
 
     fn values(&mut self, values: &'a [Vec<ast::Expr>]) -> Result<Filled> {
-        self.scopes.push(Scope::new(Clause::Assignment));
+        self.scopes.enter(Scope::new(Clause::Assignment));
         let mut rows: Vec<Vec<Expr>> = Vec::new();
         for (number, row) in (1..).zip(values) {
             let row = self.expressions(row)?;
@@ -203,11 +203,11 @@ impl<'a> Binder<'a> {
                 return Err(Error::syntax("each row of VALUES needs at least one value"));
             }
             if rows.first().is_some_and(|first| first.len() != row.len()) {
-                return Err(super::write::wrong_value_count(number));
+                return Err(super::assignment::wrong_value_count(number));
             }
             rows.push(row);
         }
-        self.scopes.pop();
+        self.scopes.0.pop();
         let types = common_types(rows.iter().map(|row| &row[..]), "VALUES")?;
         for (value, ty) in rows.iter_mut().flat_map(|row| row.iter_mut().zip(&types)) {
             *value = value.clone().converted(ty);
@@ -223,13 +223,13 @@ impl<'a> Binder<'a> {
         table: &'a [ast::Ident],
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        self.scopes.push(Scope::new(Clause::From));
+        self.scopes.enter(Scope::new(Clause::From));
         self.scope().locking.clauses = tail.locks;
         self.note_bare_table(table);
         let mut from = self.named_table(&names(table), None, &[])?;
         self.lock(&mut from, tail.locks)?;
         let fields = self.wildcard(&[])?;
-        self.edit(table[0].span, |binder| Edit::Table(binder.full_names(&fields)));
+        self.edit(table[0].span, |binder| Edit::Table(binder.scopes.full_names(&fields)));
         self.finish(Block { from, ..Block::default() }, false, tail)
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use sql_types::{Function, Kind, Type};
 
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Reading {

@@ -10,8 +10,8 @@ use super::convertible::check_literals;
 use super::scope::{Clause, Scope};
 use super::table::table_fields;
 use super::{Binder, Bindings, BoundCall};
-use crate::expr::{Expr, Op, slots_of};
 use crate::indexed::{may_differ, outside_utc};
+use crate::ir::{Expr, Op, slots_of};
 use crate::schema::Table;
 use crate::syntax::statement::parse_expression;
 
@@ -89,7 +89,7 @@ fn bind(
 ) -> Result<Expr> {
     let (syntax, neutral) = (parse_expression(sql.as_bytes(), SqlMode::default())?, neutral(cx));
     let mut binder = row_binder(table, &neutral, bindings);
-    binder.is_new = is_new;
+    binder.origin.is_new = is_new;
     binder.expression(&syntax)
 }
 
@@ -104,7 +104,7 @@ fn row_binder<'a>(table: &Arc<Table>, cx: &'a Context, bindings: &'a mut Binding
     bindings.slots.allocate(table.columns.len());
     let mut binder = Binder::new(None, cx, bindings);
     let fields = table_fields(table, &table.name.name, 0);
-    binder.scopes.push(Scope { fields, ..Scope::new(Clause::Assignment) });
+    binder.scopes.enter(Scope { fields, ..Scope::new(Clause::Assignment) });
     binder
 }
 

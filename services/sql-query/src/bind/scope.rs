@@ -5,16 +5,21 @@ use std::collections::BTreeMap;
 use sql_types::{Error, Result};
 
 use super::Binder;
+use super::aggregate::Aggregates;
 use super::branches::as_kept;
-use crate::expr::{Expr, Slot};
-use crate::plan::logical::Item;
-use crate::plan::{AggregateCall, WindowCalls};
+use super::from::duplicate_alias;
+use super::window::Windows;
+use crate::ir::logical::Item;
+use crate::ir::{Expr, Slot};
+use crate::plan::Slots;
 use crate::schema::same_name;
-use crate::syntax::tree::{Expr as Syntax, Ident, Span, Window};
+use crate::syntax::rewrite::ColumnName;
+use crate::syntax::tree::{Expr as Syntax, Ident, Span};
 
 /// The clause that is being bound.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(crate) enum Clause {
+    #[default]
     From,
     On,
     Where,
@@ -46,7 +51,7 @@ impl Clause {
 
 /// A column of a table in the FROM clause.
 #[derive(Clone)]
-pub(super) struct Field {
+pub(crate) struct Field {
     pub item: Item,
     /// Empty for a derived table.
     pub database: String,
@@ -84,9 +89,15 @@ impl Field {
 /// Where the expression that is being bound stands in its clause. If only AND, OR and NOT lie above
 /// an expression, it has the truth value with which it helps a row to pass.
 #[derive(Clone, Copy)]
-pub(super) struct Position {
+pub(crate) struct Position {
     pub own: Option<bool>,
     pub operands: Option<bool>,
+}
+
+impl Default for Position {
+    fn default() -> Position {
+        Position { own: None, operands: Some(true) }
+    }
 }
 
 impl Position {
@@ -102,7 +113,8 @@ impl Position {
 }
 
 /// One SELECT, or the tables of one write.
-pub(super) struct Scope<'a> {
+#[derive(Default)]
+pub(crate) struct Scope<'a> {
     pub clause: Clause,
     /// The fields in the order of `SELECT *`.
     pub fields: Vec<Field>,
@@ -112,14 +124,11 @@ pub(super) struct Scope<'a> {
     /// While a view is expanded: the places of the items in its text, by position.
     pub item_spans: BTreeMap<usize, Span>,
     pub group_keys: Vec<Expr>,
-    pub aggregates: Vec<AggregateCall>,
-    pub in_aggregate: bool,
+    pub aggregates: Aggregates,
     pub position: Position,
     /// How often a name has resolved to this scope.
     pub references: usize,
-    pub named_windows: &'a [(String, Window)],
-    pub windows: Vec<WindowCalls>,
-    pub in_window: bool,
+    pub windows: Windows<'a>,
     pub early: Vec<(Slot, Expr)>,
     pub late: Vec<(Slot, Expr)>,
     pub locking: super::privileges::Locking<'a>,
@@ -127,32 +136,43 @@ pub(super) struct Scope<'a> {
 
 impl Scope<'_> {
     pub fn new(clause: Clause) -> Self {
-        Scope {
-            clause,
-            fields: Vec::new(),
-            first_visible: 0,
-            items: Vec::new(),
-            item_spans: BTreeMap::new(),
-            group_keys: Vec::new(),
-            aggregates: Vec::new(),
-            in_aggregate: false,
-            position: Position { own: None, operands: Some(true) },
-            references: 0,
-            named_windows: &[],
-            windows: Vec::new(),
-            in_window: false,
-            early: Vec::new(),
-            late: Vec::new(),
-            locking: Default::default(),
+        Scope { clause, ..Scope::default() }
+    }
+
+    /// Returns a select item for use in another clause.
+    pub(super) fn select_item(&mut self, at: usize, slots: &mut Slots) -> Result<Item> {
+        let Item { expr, name, .. } = self.items[at].clone();
+        let windowed = expr.reads(|slot| self.windows.has(slot));
+        let aggregated = expr.reads(|slot| self.aggregates.has(slot));
+        if self.clause == Clause::Group && (windowed || aggregated) {
+            return Err(Error::new(1056, format!("Can't group on '{name}'")));
         }
-    }
-
-    pub fn has_aggregate(&self, slot: Slot) -> bool {
-        self.aggregates.iter().any(|call| call.slot == slot)
-    }
-
-    pub fn has_window(&self, slot: Slot) -> bool {
-        self.windows.iter().flat_map(|window| &window.calls).any(|call| call.slot == slot)
+        if windowed
+            && (self.clause != Clause::Order || self.aggregates.is_inside || self.windows.is_inside)
+        {
+            let message = format!(
+                "You cannot use the alias '{name}' of an expression containing a window function \
+                 in this context.'"
+            );
+            return Err(Error::new(3594, message));
+        }
+        if aggregated && self.aggregates.is_inside {
+            return Err(Error::new(1111, "Invalid use of group function"));
+        }
+        // The column of a merged view is a key as it is, so that its other uses are found to be one.
+        let is_column = || self.fields.iter().any(|field| field.item.expr.is_same(&expr));
+        if expr.volatile && !windowed && !(self.clause == Clause::Group && is_column()) {
+            let slot = slots.allocate_used();
+            self.items[at].expr = Expr::slot(slot, expr.ty.clone());
+            let early = self.clause == Clause::Group || self.aggregates.is_inside;
+            if early { &mut self.early } else { &mut self.late }.push((slot, expr));
+        }
+        let item = self.items[at].clone();
+        let is_sorted_late = self.clause == Clause::Order && !self.aggregates.calls.is_empty();
+        let is_kept = (self.clause == Clause::Having || is_sorted_late)
+            && !self.aggregates.is_inside
+            && self.group_keys.iter().any(|key| key.is_same(&item.expr));
+        Ok(if is_kept { Item { expr: as_kept(item.expr.clone()), ..item } } else { item })
     }
 
     pub fn field(&self, path: &[&str]) -> Result<Option<&Field>> {
@@ -192,7 +212,7 @@ pub(super) fn ambiguous(name: &str, clause: Clause) -> Error {
     Error::new(1052, format!("Column '{name}' in {} is ambiguous", clause.name()))
 }
 
-pub(super) fn names(path: &[Ident]) -> Vec<&str> {
+pub(crate) fn names(path: &[Ident]) -> Vec<&str> {
     path.iter().map(|part| part.value.as_str()).collect()
 }
 
@@ -201,9 +221,76 @@ enum Resolved {
     Item(usize),
 }
 
+/// The enclosing queries, innermost last.
+#[derive(Default)]
+pub(crate) struct Scopes<'a>(pub(super) Vec<Scope<'a>>);
+
+impl<'a> Scopes<'a> {
+    pub fn enter(&mut self, scope: Scope<'a>) {
+        self.0.push(scope);
+    }
+
+    pub fn current(&mut self) -> &mut Scope<'a> {
+        self.0.last_mut().expect("expressions are bound within a scope")
+    }
+
+    /// Returns the fields of all scopes.
+    pub(super) fn fields(&self) -> impl Iterator<Item = &Field> {
+        self.0.iter().flat_map(|scope| &scope.fields)
+    }
+
+    pub(super) fn has_aggregate(&self, slot: Slot) -> bool {
+        self.0.iter().any(|scope| scope.aggregates.has(slot))
+    }
+
+    /// Adds the columns of one table to the current scope.
+    pub fn add_fields(&mut self, fields: Vec<Field>) -> Result<()> {
+        let known = &mut self.current().fields;
+        if let Some(Field { item, database, .. }) = fields.first() {
+            let clashes = |other: &Field| {
+                other.item.table_alias == item.table_alias
+                    && (other.database == *database
+                        || other.database.is_empty()
+                        || database.is_empty())
+            };
+            if known.iter().any(clashes) {
+                return Err(duplicate_alias(&item.table_alias));
+            }
+        }
+        known.extend(fields);
+        Ok(())
+    }
+
+    /// Returns whether an index has this column of the innermost query.
+    pub(super) fn has_index(&self, column: &Expr) -> bool {
+        let scope = self.0.last();
+        let items = scope.into_iter().flat_map(|scope| &scope.fields).map(|field| &field.item);
+        let mut own = items.filter(|it| column.as_slot().is_some() && it.expr.is_same(column));
+        own.find_map(|item| item.origin.as_ref()).is_some_and(|(table, at)| {
+            let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
+            parts.any(|part| part.column == table.columns[*at].id)
+        })
+    }
+
+    /// Returns the names by which a select list can refer to these fields.
+    pub(super) fn full_names(&self, fields: &[Field]) -> Vec<ColumnName> {
+        let name = |field: &Field| [self.qualifiers(field), vec![field.item.name.clone()]].concat();
+        fields.iter().map(name).collect()
+    }
+
+    /// Returns the field's table, after its database if another database has such a table in sight.
+    pub(super) fn qualifiers(&self, field: &Field) -> Vec<String> {
+        let (database, table) = (&field.database, &field.item.table_alias);
+        let mut fields = self.fields();
+        let is_shared = !database.is_empty()
+            && fields.any(|other| other.item.table_alias == *table && other.database != *database);
+        is_shared.then_some(database).into_iter().chain([table]).cloned().collect()
+    }
+}
+
 impl<'a> Binder<'a> {
-    pub(super) fn scope(&mut self) -> &mut Scope<'a> {
-        self.scopes.last_mut().expect("expressions are bound within a scope")
+    pub fn scope(&mut self) -> &mut Scope<'a> {
+        self.scopes.current()
     }
 
     /// Resolves a column's name, from the innermost query outwards.
@@ -213,24 +300,26 @@ impl<'a> Binder<'a> {
         if let Some(local) = self.local(&path)? {
             return Ok(Item::computed(local, path[path.len() - 1].to_owned()));
         }
-        for depth in (0..self.scopes.len()).rev() {
-            let innermost = depth + 1 == self.scopes.len();
-            let scope = &self.scopes[depth];
+        for depth in (0..self.scopes.0.len()).rev() {
+            let innermost = depth + 1 == self.scopes.0.len();
+            let scope = &self.scopes.0[depth];
             sql_types::work::spend(10 * (scope.fields.len() + scope.items.len()))?;
             let hidden =
                 |field: &Field| scope.hidden_alias(field).filter(|_| innermost && bare.is_some());
             let mut item = match resolve(scope, &path, innermost)? {
                 None => continue,
-                Some(Resolved::Item(at)) => self.select_item(depth, at)?,
+                Some(Resolved::Item(at)) => {
+                    self.scopes.0[depth].select_item(at, &mut self.bindings.slots)?
+                }
                 Some(Resolved::Field(field))
-                    if let Some(at) = hidden(&field).filter(|_| self.prefers_aliases) =>
+                    if let Some(at) = hidden(&field).filter(|_| self.origin.prefers_aliases) =>
                 {
                     if let (Some(edits), Some(token), Some(item)) =
                         (&mut self.edits, bare, scope.item_spans.get(&at))
                     {
                         edits.add_hidden_alias(token, *item);
                     }
-                    self.select_item(depth, at)?
+                    self.scopes.0[depth].select_item(at, &mut self.bindings.slots)?
                 }
                 Some(Resolved::Field(mut field)) => {
                     if let Some(token) = bare {
@@ -243,51 +332,16 @@ impl<'a> Binder<'a> {
                     field.item
                 }
             };
-            self.scopes[depth].references += 1;
+            self.scopes.0[depth].references += 1;
             self.note(&item.expr);
-            self.check_read(&path, Some(&item.expr))?;
+            self.privileges.check_read(&path, Some(&item.expr))?;
             if !innermost {
                 item.origin = None;
             }
             return Ok(item);
         }
-        self.check_read(&path, None)?;
+        self.privileges.check_read(&path, None)?;
         Err(Error::unknown_column(&path.join("."), self.scope().clause.name()))
-    }
-
-    /// Returns a select item for use in another clause.
-    pub(super) fn select_item(&mut self, depth: usize, at: usize) -> Result<Item> {
-        let scope = &mut self.scopes[depth];
-        let Item { expr, name, .. } = scope.items[at].clone();
-        let windowed = expr.reads(|slot| scope.has_window(slot));
-        let aggregated = expr.reads(|slot| scope.has_aggregate(slot));
-        if scope.clause == Clause::Group && (windowed || aggregated) {
-            return Err(Error::new(1056, format!("Can't group on '{name}'")));
-        }
-        if windowed && (scope.clause != Clause::Order || scope.in_aggregate || scope.in_window) {
-            let message = format!(
-                "You cannot use the alias '{name}' of an expression containing a window function \
-                 in this context.'"
-            );
-            return Err(Error::new(3594, message));
-        }
-        if aggregated && scope.in_aggregate {
-            return Err(Error::new(1111, "Invalid use of group function"));
-        }
-        // The column of a merged view is a key as it is, so that its other uses are found to be one.
-        let is_column = || scope.fields.iter().any(|field| field.item.expr.is_same(&expr));
-        if expr.volatile && !windowed && !(scope.clause == Clause::Group && is_column()) {
-            let slot = self.bindings.slots.allocate_used();
-            scope.items[at].expr = Expr::slot(slot, expr.ty.clone());
-            let early = scope.clause == Clause::Group || scope.in_aggregate;
-            if early { &mut scope.early } else { &mut scope.late }.push((slot, expr));
-        }
-        let item = scope.items[at].clone();
-        let is_sorted_late = scope.clause == Clause::Order && !scope.aggregates.is_empty();
-        let is_kept = (scope.clause == Clause::Having || is_sorted_late)
-            && !scope.in_aggregate
-            && scope.group_keys.iter().any(|key| key.is_same(&item.expr));
-        Ok(if is_kept { Item { expr: as_kept(item.expr.clone()), ..item } } else { item })
     }
 }
 
@@ -297,7 +351,7 @@ fn resolve(scope: &Scope, path: &[&str], innermost: bool) -> Result<Option<Resol
         _ => Ok(None),
     };
     let found = |field: &Field| Ok(Some(Resolved::Field(field.clone())));
-    if scope.clause == Clause::Having && innermost && !scope.in_aggregate {
+    if scope.clause == Clause::Having && innermost && !scope.aggregates.is_inside {
         // HAVING sees only grouping keys and select items, and prefers the keys.
         let field = scope.field(path);
         let same = |expr: &Expr| matches!(field, Ok(Some(field)) if field.item.expr.is_same(expr));

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use sql_types::{Error, Result, Type};
 
 use super::Binder;
-use crate::expr::{Expr, Op, Slot};
 use crate::fulltext::{Match, SearchMode, TextIndex};
-use crate::partition::Partitioner;
-use crate::plan::logical::{Item, Joined, SourceKind};
+use crate::ir::logical::{Item, Joined, SourceKind};
+use crate::ir::partition::Partitioner;
+use crate::ir::{Expr, Op, Slot};
 use crate::schema::{IndexState, Table};
 use crate::syntax::tree as ast;
 
 impl<'a> Binder<'a> {
     pub(super) fn match_against(&mut self, search: &'a ast::Match) -> Result<Expr> {
-        self.session("MATCH")?;
+        self.privileges.session("MATCH")?;
         let columns = search.columns.iter().map(|path| self.column(path));
         let columns = columns.collect::<Result<Vec<Item>>>()?;
         let query = self.expression(&search.against)?;
@@ -40,7 +40,8 @@ impl<'a> Binder<'a> {
             ast::SearchMode::Boolean => SearchMode::Boolean,
             ast::SearchMode::QueryExpansion => SearchMode::Expansion,
         };
-        let table_rows = self.session("MATCH")?.statistics(&table).map_or(0, |known| known.rows);
+        let table_rows =
+            self.privileges.session("MATCH")?.statistics(&table).map_or(0, |known| known.rows);
         let search = Match { index: Arc::new(index), mode, table, table_rows };
         Ok(Expr::new(Op::Match(Arc::new(search)), args, Type::double()))
     }
@@ -65,7 +66,7 @@ impl<'a> Binder<'a> {
     }
 
     /// The same for writes alone. Returns the table's first slot with its selection, if any.
-    pub(super) fn select_partitions(
+    pub fn select_partitions(
         &mut self,
         table: &Joined,
         path: &[&str],
@@ -74,7 +75,7 @@ impl<'a> Binder<'a> {
         if names.is_empty() {
             return Ok(None);
         }
-        let (name, sources) = (self.table_name(path)?, table.sources());
+        let (name, sources) = (self.origin.table_name(path)?, table.sources());
         let stored = sources.first().and_then(|source| match &source.kind {
             SourceKind::Stored(stored) => Some((source.slots.start, &stored.layout.table)),
             _ => None,

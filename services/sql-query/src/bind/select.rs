@@ -6,9 +6,8 @@ use super::Binder;
 use super::branches::for_condition;
 use super::expression::column_path;
 use super::scope::{Clause, Field, Scope, names};
-use crate::expr::{Expr, Op};
-use crate::plan::logical::{Block, Item, Joined, SourceKind};
-use crate::plan::{Grouping, Limit, Lock, OnConflict, SortKey, Strength};
+use crate::ir::logical::{Block, Item, Joined, SourceKind};
+use crate::ir::{Expr, Grouping, Limit, Lock, OnConflict, Op, SortKey, Strength};
 use crate::syntax::rewrite::Edit;
 use crate::syntax::tree::{self as ast, ItemName, Literal, OrderKey, SelectItem, Span, Waiting};
 
@@ -16,7 +15,7 @@ const COLUMNS_MAX: usize = 4096;
 
 /// The clauses that follow the body of a query.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Tail<'a> {
+pub(crate) struct Tail<'a> {
     pub order: &'a [OrderKey],
     pub limit: Option<&'a ast::Limit>,
     pub locks: &'a [ast::LockClause],
@@ -29,7 +28,8 @@ impl<'a> Binder<'a> {
         select: &'a ast::Select,
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        self.scopes.push(Scope { named_windows: &select.windows, ..Scope::new(Clause::From) });
+        self.scopes.enter(Scope::new(Clause::From));
+        self.scope().windows.named = &select.windows;
         self.scope().locking.clauses = tail.locks;
         let mut from = self.from(&select.from)?;
         from.straight |= select.straight_join;
@@ -55,32 +55,29 @@ impl<'a> Binder<'a> {
         rollup: bool,
         tail: Tail<'a>,
     ) -> Result<(Block, Vec<Field>)> {
-        let aggregated = !self.scope().aggregates.is_empty() || !self.scope().group_keys.is_empty();
+        let aggregated =
+            !self.scope().aggregates.calls.is_empty() || !self.scope().group_keys.is_empty();
         block.order = self.order_by(tail.order)?;
         block.limit = tail.limit.map(|it| self.limit(&it.count, it.offset.as_ref())).transpose()?;
-        let scope = self.scopes.pop().expect("the caller has entered a scope");
-        if !aggregated && !scope.aggregates.is_empty() {
+        let scope = self.scopes.0.pop().expect("the caller has entered a scope");
+        if !aggregated && !scope.aggregates.calls.is_empty() {
             let message = "An expression of ORDER BY contains aggregate function and applies to \
                            the result of a non-aggregated query";
             return Err(Error::new(3029, message));
         }
-        (block.items, block.windows) = (scope.items, scope.windows);
+        (block.items, block.windows) = (scope.items, scope.windows.groups);
         (block.early, block.late) = (scope.early, scope.late);
         let distinct = block.items.iter().filter(|_| block.distinct).map(|item| &item.expr);
         self.record_keys("distinct", distinct.chain(&scope.group_keys));
         if aggregated {
-            let (keys, calls) = (scope.group_keys, scope.aggregates);
+            let (keys, calls) = (scope.group_keys, scope.aggregates.calls);
             block.grouping = Some(Grouping { keys, calls, rollup: None });
         }
         self.complete_grouping(&mut block, rollup, &scope.fields)?;
         Ok((block, scope.fields))
     }
 
-    pub(super) fn condition(
-        &mut self,
-        condition: Option<&'a ast::Expr>,
-        from: &mut Joined,
-    ) -> Result<()> {
+    pub fn condition(&mut self, condition: Option<&'a ast::Expr>, from: &mut Joined) -> Result<()> {
         self.scope().clause = Clause::Where;
         if let Some(condition) = condition {
             let mut conditions = Vec::new();
@@ -108,11 +105,10 @@ impl<'a> Binder<'a> {
             return Ok(condition);
         }
         // On the optional side of an outer join, such a column can also be NULL.
-        let fields = self.scopes.iter().flat_map(|scope| &scope.fields);
-        let mut origins = fields
-            .filter(|field| field.item.expr.as_slot() == date.as_slot())
-            .filter_map(|field| field.item.origin.as_ref());
-        if date.ty.nullable && origins.all(|(table, at)| table.columns[*at].ty.nullable) {
+        let is_date = |field: &&Field| field.item.expr.as_slot() == date.as_slot();
+        let origins = self.scopes.fields().filter(is_date).filter_map(|it| it.item.origin.as_ref());
+        let is_required = origins.into_iter().any(|(table, at)| !table.columns[*at].ty.nullable);
+        if date.ty.nullable && !is_required {
             return Ok(condition);
         }
         let zero = Expr::constant(date.ty.zero(), date.ty.clone());
@@ -150,7 +146,7 @@ impl<'a> Binder<'a> {
 
     fn star(&mut self, table: &[&str], star: Span) -> Result<()> {
         let fields = self.wildcard(table)?;
-        self.edit(star, |binder| Edit::Star(binder.full_names(&fields)));
+        self.edit(star, |binder| Edit::Star(binder.scopes.full_names(&fields)));
         Ok(())
     }
 
@@ -176,7 +172,7 @@ impl<'a> Binder<'a> {
         self.scope().clause = Clause::Group;
         for key in keys {
             let key = match position(key, self.scope().items.len(), Clause::Group.name())? {
-                Some(at) => self.select_item(self.scopes.len() - 1, at)?.expr,
+                Some(at) => self.scopes.current().select_item(at, &mut self.bindings.slots)?.expr,
                 None => self.expression(key)?,
             };
             self.scope().group_keys.push(key);
@@ -184,7 +180,7 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    pub(super) fn order_by(&mut self, keys: &'a [OrderKey]) -> Result<Vec<SortKey>> {
+    pub fn order_by(&mut self, keys: &'a [OrderKey]) -> Result<Vec<SortKey>> {
         self.scope().clause = Clause::Order;
         let mut order = Vec::new();
         for key in keys {
@@ -197,7 +193,7 @@ impl<'a> Binder<'a> {
                 _ => position(&key.expr, self.scope().items.len(), Clause::Order.name())?,
             };
             let expr = match item {
-                Some(at) => self.select_item(self.scopes.len() - 1, at)?.expr,
+                Some(at) => self.scopes.current().select_item(at, &mut self.bindings.slots)?.expr,
                 None => self.expression(&key.expr)?,
             };
             self.record("order", [&expr]);
@@ -206,7 +202,7 @@ impl<'a> Binder<'a> {
         Ok(order)
     }
 
-    pub(super) fn limit(&mut self, count: &ast::Expr, offset: Option<&ast::Expr>) -> Result<Limit> {
+    pub fn limit(&mut self, count: &ast::Expr, offset: Option<&ast::Expr>) -> Result<Limit> {
         let mut number = |expr: &ast::Expr| match expr {
             ast::Expr::Literal(Literal::Number(digits)) if let Ok(number) = digits.parse() => {
                 Ok(Expr::constant(Value::UInt(number), Type::unsigned_bigint()))
@@ -253,7 +249,12 @@ impl<'a> Binder<'a> {
                 SourceKind::Stored(table) if table.inherits_lock || named.is_some() => {
                     table.lock = Some(lock);
                     if strength == Strength::Exclusive {
-                        self.check_locked(&table.layout.table, source.slots.start)?;
+                        let locking = &self.scopes.current().locking;
+                        self.privileges.check_locked(
+                            locking,
+                            &table.layout.table,
+                            source.slots.start,
+                        )?;
                     }
                     self.bindings.locks_for_update |=
                         strength == Strength::Exclusive && !table.layout.table.temporary;

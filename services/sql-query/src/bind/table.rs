@@ -1,53 +1,52 @@
 //! Binds references to tables, views and derived tables.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::scope::Field;
 use super::{Binder, Dependencies};
-use crate::expr::{Expr, Slot};
+use crate::ir::logical::{Block, Item, Joined, Source, SourceKind, Stored};
+use crate::ir::{Expr, Slot};
 use crate::layout::Layout;
-use crate::plan::logical::{Block, Item, Joined, Source, SourceKind, Stored};
-use crate::schema::{IndexState, Table, TableName, same_name};
-use crate::session::{Privilege, Relation};
+use crate::schema::{IndexState, Table, TableId, same_name};
+use crate::session::Relation;
 use crate::syntax::tree::{self as ast, HintKind, IndexHint};
 
 /// Each use of a merged item repeats its expression, so larger ones are computed once instead.
 const MERGED_SIZE_MAX: usize = 200;
 
-impl<'a> Binder<'a> {
-    pub(super) fn table_name(&self, path: &[&str]) -> Result<TableName> {
-        let (database, name) = match *path {
-            [name] => (self.database.clone().ok_or_else(Error::no_database)?, name),
-            [database, name] => (database.to_owned(), name),
-            _ => return Err(Error::syntax(format_args!("'{}' names no table", path.join(".")))),
-        };
-        Ok(TableName { database, name: name.to_owned() })
+/// The tables that a statement changes.
+#[derive(Default)]
+pub(crate) struct Targets {
+    /// Its subqueries may not read them.
+    pub tables: Vec<(TableId, String)>,
+    /// The subqueries of such a statement may read its table under another alias.
+    pub inserts_one_row: bool,
+    /// In ON DUPLICATE KEY UPDATE: the slots of the existing row, which those of the new follow.
+    pub upserted: Option<Range<Slot>>,
+}
+
+impl Targets {
+    pub(super) fn is_any_of(&self, tables: &[TableId]) -> bool {
+        self.tables.iter().any(|(id, _)| tables.contains(id))
     }
 
-    pub(super) fn check_privilege(&mut self, privilege: Privilege, name: &TableName) -> Result<()> {
-        self.check_as(self.definer.clone(), privilege, name)
-    }
-
-    /// Checks a write to the table that has `slot` against each view through which it goes.
-    pub(super) fn check_through_views(&mut self, privilege: Privilege, slot: Slot) -> Result<()> {
-        let passed = self.bindings.in_views.iter().filter(|(_, slots, _)| slots.contains(&slot));
-        for (name, _, definer) in passed.cloned().collect::<Vec<_>>() {
-            self.check_as(definer, privilege, &name)?;
+    fn check_read(&self, table: &Table, alias: &str) -> Result<()> {
+        let conflicts =
+            |(id, name): &&(_, String)| *id == table.id && (!self.inserts_one_row || name == alias);
+        if let Some((_, target)) = self.tables.iter().find(conflicts) {
+            let message =
+                format!("You can't specify target table '{target}' for update in FROM clause");
+            return Err(Error::new(1093, message));
         }
         Ok(())
     }
+}
 
-    fn check_as(&mut self, user: Option<String>, it: Privilege, name: &TableName) -> Result<()> {
-        let session = self.session("a subquery")?;
-        match user {
-            Some(definer) => session.check_definer(&definer, it, name),
-            None => session.check_privilege(it, name),
-        }
-    }
-
-    pub(super) fn named_table(
+impl<'a> Binder<'a> {
+    pub fn named_table(
         &mut self,
         path: &[&str],
         alias: Option<&str>,
@@ -59,14 +58,15 @@ impl<'a> Binder<'a> {
         {
             return Ok(joined);
         }
-        let name = self.table_name(path)?;
-        let deferred = self.unchecked.is_some() && self.bindings.query_depth == 0;
-        self.check_named(&name, alias, deferred)?;
+        let name = self.origin.table_name(path)?;
+        let is_outermost = self.bindings.query_depth == 0;
+        let is_locked = self.scope().locking.is_exclusive(alias);
+        self.privileges.check_named(&name, is_outermost, is_locked)?;
         let first = self.bindings.slots.count();
-        let joined = match self.session("a subquery")?.relation(&name)? {
+        let joined = match self.privileges.session("a subquery")?.relation(&name)? {
             None => return Err(Error::no_such_table(&name.database, &name.name)),
             // The invoker must not be able to replace a table of somebody else's view.
-            Some(Relation::Table(table)) if table.temporary && self.in_view => {
+            Some(Relation::Table(table)) if table.temporary && self.origin.in_view => {
                 let message = format!("View's SELECT refers to a temporary table '{}'", name.name);
                 return Err(Error::new(1352, message));
             }
@@ -79,19 +79,17 @@ impl<'a> Binder<'a> {
                 let is_view =
                     table.name.database == "information_schema" && table.name.name != "INNODB_TRX";
                 fields.iter_mut().for_each(|field| field.keeps_spelling = is_view);
-                self.add_fields(fields)?;
+                self.scopes.add_fields(fields)?;
                 let (alias, kind) = (alias.to_owned(), SourceKind::Virtual(table));
                 Joined::of(Source { alias, slots, outer: Vec::new(), keys: Vec::new(), kind })
             }
         };
-        self.note_named(&name, alias, deferred, first..self.bindings.slots.count());
-        if self.in_view {
-            let slots = first..self.bindings.slots.count();
-            self.bindings.in_views.push((name.clone(), slots, self.definer.clone()));
+        let named = (name, first..self.bindings.slots.count());
+        self.scope().locking.checked.extend(is_locked.then(|| named.1.clone()));
+        if self.origin.in_view {
+            self.bindings.in_views.push((named.clone(), self.privileges.definer.clone()));
         }
-        if let Some(unchecked) = self.unchecked.as_mut().filter(|_| deferred) {
-            unchecked.push((name, first..self.bindings.slots.count()));
-        }
+        self.privileges.note_named(named, is_outermost);
         Ok(joined)
     }
 
@@ -101,17 +99,11 @@ impl<'a> Binder<'a> {
         alias: &str,
         hints: &[IndexHint],
     ) -> Result<Joined> {
-        let conflicts =
-            |(id, name): &&(_, String)| *id == table.id && (!self.inserts_one_row || name == alias);
-        if let Some((_, target)) = self.targets.iter().find(conflicts) {
-            let message =
-                format!("You can't specify target table '{target}' for update in FROM clause");
-            return Err(Error::new(1093, message));
-        }
+        self.targets.check_read(&table, alias)?;
         self.bindings.add_table(&table, false);
         self.bindings.named.entry(table.id).or_default();
         let slots = self.bindings.slots.allocate(table.columns.len() + 1);
-        self.add_fields(table_fields(&table, alias, slots.start))?;
+        self.scopes.add_fields(table_fields(&table, alias, slots.start))?;
         let layout = Arc::new(Layout::new(table.clone()));
         let unique = layout.indexes.iter().filter(|index| {
             index.unique && index.parts.iter().all(|part| !table.columns[part.column].ty.nullable)
@@ -131,7 +123,7 @@ impl<'a> Binder<'a> {
             forced,
             lock: self.bindings.default_lock,
             inherits_lock: true,
-            statistics: self.session("a subquery")?.statistics(&table),
+            statistics: self.privileges.session("a subquery")?.statistics(&table),
             layout,
         };
         let (alias, kind) = (alias.to_owned(), SourceKind::Stored(stored));
@@ -154,9 +146,9 @@ impl<'a> Binder<'a> {
 
     /// Binds a query that may read the tables that the statement changes.
     pub(super) fn apart<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let targets = std::mem::take(&mut self.targets);
+        let targets = std::mem::take(&mut self.targets.tables);
         let bound = bind(self);
-        self.targets = targets;
+        self.targets.tables = targets;
         bound
     }
 
@@ -189,7 +181,7 @@ impl<'a> Binder<'a> {
             alias.clone_into(&mut item.table_alias);
             Field::new(item, database, ordinal)
         });
-        self.add_fields(fields.collect())?;
+        self.scopes.add_fields(fields.collect())?;
         Ok(joined)
     }
 }
@@ -240,7 +232,7 @@ fn result_key(block: &Block) -> Option<Vec<usize>> {
 }
 
 /// Gives the items the listed names, if there are any, and checks that their names differ.
-pub(super) fn rename<'n>(
+pub(crate) fn rename<'n>(
     items: &mut [Item],
     names: impl ExactSizeIterator<Item = &'n String>,
 ) -> Result<()> {
@@ -257,7 +249,7 @@ pub(super) fn rename<'n>(
     }
 }
 
-pub(super) fn table_fields(table: &Arc<Table>, alias: &str, first: Slot) -> Vec<Field> {
+pub(crate) fn table_fields(table: &Arc<Table>, alias: &str, first: Slot) -> Vec<Field> {
     let fields = table.columns.iter().enumerate().map(|(at, column)| {
         let item = Item {
             expr: Expr::slot(first + at, column.ty.clone()),

@@ -6,63 +6,18 @@
 //! cents, while a bare `@s` is an integer. A variable that was never set takes its type from the
 //! operands beside it, and is a binary string only as a column of a result.
 
-use sql_types::{Coercibility, Collation, Context, Kind, Result, Type, Value, convert};
+use sql_types::{Coercibility, Kind, Result, Type};
 
 use super::Binder;
 use super::expression::without_labels;
 use super::readings::text_arguments;
-use crate::expr::{Expr, Op};
-
-/// The scale of the type of every variable that holds a decimal.
-const SCALE: u8 = 30;
-
-/// Returns what a user variable holds after `value` of type `ty` is assigned to it. `before` is the
-/// type that it had, which NULL does not change.
-pub fn variable_content(
-    value: Value,
-    ty: &Type,
-    before: Option<&Type>,
-    cx: &Context,
-) -> Result<(Value, Type)> {
-    let ty = variable_type(before.filter(|_| ty.kind == Kind::Null).unwrap_or(ty));
-    match convert(value, &ty, cx)? {
-        Value::Decimal(decimal) => Ok((decimal.with_all_digits().into(), ty)),
-        value => Ok((value, ty)),
-    }
-}
-
-/// Arithmetic on a variable's decimal shows 30 digits after the point, but a variable or a column
-/// gets only those that were computed.
-pub(crate) fn without_padding(value: Value, ty: &Type) -> Value {
-    match value {
-        Value::Decimal(decimal)
-            if ty.scale == SCALE && ty.coercibility == Coercibility::Numeric =>
-        {
-            decimal.with_all_digits().into()
-        }
-        value => value,
-    }
-}
-
-fn variable_type(ty: &Type) -> Type {
-    let text = |collation| Type { collation, ..Type::new(Kind::MediumText) };
-    match ty.kind {
-        _ if ty.is_integer() => Type::bigint().with_unsigned(ty.unsigned),
-        Kind::Year | Kind::Bit => Type::unsigned_bigint(),
-        Kind::Decimal => Type { coercibility: Coercibility::Numeric, ..Type::decimal(65, SCALE) },
-        Kind::Float | Kind::Double => {
-            Type { coercibility: Coercibility::Numeric, ..Type::double() }
-        }
-        Kind::Null => text(Collation::Binary),
-        _ if ty.is_string() => text(ty.collation),
-        _ => text(Collation::DEFAULT),
-    }
-}
+use crate::ir::{Expr, Op, is_changing_number};
+use crate::values::variable_type;
 
 impl Binder<'_> {
     pub(super) fn user_variable(&mut self, name: &str) -> Result<Expr> {
         let name = name.to_lowercase();
-        let stored = self.session("a variable")?.user_variable(&name).map(|(_, ty)| ty);
+        let stored = self.privileges.session("a variable")?.user_variable(&name).map(|(_, ty)| ty);
         let text = Type { collation: self.cx.collation, ..Type::new(Kind::MediumText) };
         let ty = match (&stored, self.bindings.assigned.get(&name)) {
             // MySQL creates the variable as a string, which also holds the fractions that follow.
@@ -77,7 +32,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Result<Expr> {
-        self.session("a variable")?;
+        self.privileges.session("a variable")?;
         // The result has the type that the variable gets.
         let value = match &value.ty {
             ty if ty.is_temporal() || matches!(ty.kind, Kind::Float | Kind::Bit) => {
@@ -152,66 +107,4 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
         _ => return args,
     };
     args.into_iter().map(|arg| arg.read_as(&domain)).collect()
-}
-
-/// Returns whether `expr` is a numeric variable that may change while the statement runs, or an IF
-/// or CASE of integers that may choose one.
-pub(super) fn is_changing_number(expr: &Expr) -> bool {
-    match &expr.op {
-        _ if !expr.volatile => false,
-        Op::UserVariable(_) => expr.ty.is_numeric(),
-        Op::Case if expr.ty.is_integer() => {
-            let mut args = expr.args.iter().enumerate();
-            args.any(|(at, arg)| is_result(expr, at) && is_changing_number(unconverted(arg)))
-        }
-        _ => false,
-    }
-}
-
-fn is_result(case: &Expr, at: usize) -> bool {
-    at % 2 == 1 || at + 1 == case.args.len()
-}
-
-fn unconverted(result: &Expr) -> &Expr {
-    match (&result.op, &result.args[..]) {
-        (Op::Convert, [own]) => own,
-        _ => result,
-    }
-}
-
-impl Expr {
-    /// Keeps a variable from being rounded to its own type on its way to the type `ty`.
-    pub fn read_as(self, ty: &Type) -> Expr {
-        match ty.kind {
-            _ if !is_changing_number(&self) => self,
-            Kind::Decimal if self.ty.is_integer() => self.typed(&Type::decimal(65, 0)),
-            Kind::Double => self.typed(&Type::double()),
-            _ => self,
-        }
-    }
-
-    /// Keeps a string that the statement has assigned from becoming a number on its way to text.
-    fn read_as_text(self) -> Expr {
-        let text = Type { collation: Collation::DEFAULT, ..Type::new(Kind::MediumText) };
-        match &self.op {
-            _ if !is_changing_number(&self) => self,
-            Op::UserVariable(name) if self.ty.is_integer() => {
-                Expr::with_volatility(Op::IntegerVariableText(name.clone()), Vec::new(), text, true)
-            }
-            _ => self.typed(&text),
-        }
-    }
-
-    fn typed(&self, ty: &Type) -> Expr {
-        if let Op::Case = self.op {
-            let retyped = |(at, arg): (usize, &Expr)| match unconverted(arg) {
-                _ if !is_result(self, at) => arg.clone(),
-                own if is_changing_number(own) => own.typed(ty),
-                _ => arg.clone().converted(ty),
-            };
-            let args = self.args.iter().enumerate().map(retyped).collect();
-            return Expr::new(Op::Case, args, ty.clone());
-        }
-        Expr::with_volatility(self.op.clone(), Vec::new(), ty.clone(), self.volatile)
-    }
 }

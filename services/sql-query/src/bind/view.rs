@@ -15,15 +15,15 @@ use sql_types::{Charset, Collation, Context, Result, SqlMode, Type, Value};
 
 use super::scope::Field;
 use super::table::rename;
-use super::{Binder, Bindings, with_stack};
-use crate::expr::Expr;
-use crate::plan::logical::{Item, Joined};
+use super::{Binder, Bindings, Origin};
+use crate::ir::logical::{Item, Joined};
+use crate::ir::{Expr, ViewCheck};
 use crate::schema::{Table, View, same_name};
 use crate::session::Session;
+use crate::stack::with_stack;
 use crate::syntax::rewrite::{ColumnName, Edit, Edits};
 use crate::syntax::statement::parse_query;
 use crate::syntax::tree::{self as ast, QueryBody, SelectItem, Span};
-use crate::write::ViewCheck;
 
 /// Returns the expanded query of a view that has just been defined. `session` must have the view's
 /// default database.
@@ -85,7 +85,7 @@ fn bind_alone(
     // ONLY_FULL_GROUP_BY is checked in the mode of each reader.
     (cx.mode, cx.collation) = (SqlMode(0), view.collation.unwrap_or_default());
     let mut binder = Binder::new(Some(session), &cx, &mut bindings);
-    (binder.edits, binder.prefers_aliases) = (Some(Edits::default()), view.expanded);
+    (binder.edits, binder.origin.prefers_aliases) = (Some(Edits::default()), view.expanded);
     let block = with_stack(|| binder.query(query))?;
     Ok((block.items, binder.edits.unwrap_or_default()))
 }
@@ -145,16 +145,11 @@ impl Binder<'_> {
         let readers = Some(self.cx.collation).filter(|it| it.charset() == Charset::Utf8mb4);
         let collation = view.collation.or(readers).unwrap_or(Collation::DEFAULT);
         let bound = self.tracked(|outer| {
-            let session = outer.session.as_deref_mut().map(|session| session as _);
-            let mut binder = Binder::new(session, outer.cx, outer.bindings);
-            binder.database = view.default_database.clone();
-            (binder.in_view, binder.collation) = (true, collation);
-            binder.prefers_aliases = view.expanded;
-            binder.definer = view.definer.clone().or_else(|| outer.definer.clone());
-            binder.authors = match view.definer {
-                Some(_) => view.authors.clone(),
-                None => &view.authors | &outer.authors,
-            };
+            let mut binder = Binder::new(None, outer.cx, outer.bindings);
+            binder.privileges = outer.privileges.within(view);
+            let (database, prefers_aliases) = (view.default_database.clone(), view.expanded);
+            binder.origin =
+                Origin { database, collation, in_view: true, is_new: false, prefers_aliases };
             binder.query(&query)
         });
         let (mut block, mut dependencies) = bound.map_err(|error| view.failure(error))?;
@@ -190,12 +185,6 @@ impl Binder<'_> {
         }
     }
 
-    /// Returns the names by which a select list can refer to these fields.
-    pub(super) fn full_names(&self, fields: &[Field]) -> Vec<ColumnName> {
-        let name = |field: &Field| [self.qualifiers(field), vec![field.item.name.clone()]].concat();
-        fields.iter().map(name).collect()
-    }
-
     /// Notes that the bare name `token` means `field`, if it could come to mean something else.
     pub(super) fn qualify(&mut self, token: Span, field: &Field, hides_alias: bool) {
         let is_other = |other: &Field| {
@@ -204,18 +193,9 @@ impl Binder<'_> {
         // The result of a set operation has no name.
         if self.edits.is_some()
             && !field.item.table_alias.is_empty()
-            && (hides_alias || self.scopes.iter().flat_map(|scope| &scope.fields).any(is_other))
+            && (hides_alias || self.scopes.fields().any(is_other))
         {
-            self.edit(token, |binder| Edit::Qualify(binder.qualifiers(field)));
+            self.edit(token, |binder| Edit::Qualify(binder.scopes.qualifiers(field)));
         }
-    }
-
-    /// Returns the field's table, after its database if another database has such a table in sight.
-    fn qualifiers(&self, field: &Field) -> Vec<String> {
-        let (database, table) = (&field.database, &field.item.table_alias);
-        let mut fields = self.scopes.iter().flat_map(|scope| &scope.fields);
-        let is_shared = !database.is_empty()
-            && fields.any(|other| other.item.table_alias == *table && other.database != *database);
-        is_shared.then_some(database).into_iter().chain([table]).cloned().collect()
     }
 }

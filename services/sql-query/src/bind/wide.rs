@@ -10,7 +10,7 @@ use super::Binder;
 use super::branches::deliver;
 use super::late::{is_column, is_late};
 use super::readings::{Reading, compares};
-use crate::expr::Expr;
+use crate::ir::Expr;
 
 /// Every decimal number of this many digits has a double of its own.
 const DOUBLE_DIGITS: u32 = 15;
@@ -19,7 +19,8 @@ impl Binder<'_> {
     /// Prepares a comparison of the first operand with each of the others.
     pub(super) fn exact_operands(&mut self, mut operands: Vec<Expr>) -> Result<Vec<Expr>> {
         // The expressions of a table keep the rules by which their stored values were computed.
-        let ([first, others @ ..], Some(_)) = (&mut operands[..], &self.session) else {
+        let ([first, others @ ..], true) = (&mut operands[..], self.privileges.has_session())
+        else {
             return Ok(operands);
         };
         for other in others.iter_mut().filter(|other| needs_exact(first, other)) {
@@ -49,7 +50,7 @@ impl Binder<'_> {
                 && if text.is_fixed() {
                     number.ty.is_integer() && is_fraction(text)
                 } else {
-                    self.session.is_none() || !is_wide(number, false)
+                    !self.privileges.has_session() || !is_wide(number, false)
                 }
         };
         let double = |text: &Expr| {

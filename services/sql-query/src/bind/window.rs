@@ -5,8 +5,7 @@ use sql_types::{Aggregate, Comparator, Error, Kind, Result, Type};
 use super::Binder;
 use super::call::is_interval;
 use super::scope::Clause;
-use crate::expr::{Expr, Op, all_same};
-use crate::plan::{Edge, SortKey, WindowCall, WindowCalls, WindowFunction};
+use crate::ir::{Edge, Expr, Op, Slot, SortKey, WindowCall, WindowCalls, WindowFunction, all_same};
 use crate::schema::same_name;
 use crate::syntax::too_deep;
 use crate::syntax::tree::{self as ast, Bound, Frame, FrameUnits, Over, Window};
@@ -26,17 +25,51 @@ struct Specification<'a> {
     frame: Option<&'a Frame>,
 }
 
+/// The windows of one query.
+#[derive(Default)]
+pub(crate) struct Windows<'a> {
+    /// Its WINDOW clause.
+    pub named: &'a [(String, Window)],
+    pub groups: Vec<WindowCalls>,
+    /// Whether a call of a window function is being bound.
+    pub is_inside: bool,
+}
+
+impl Windows<'_> {
+    pub fn has(&self, slot: Slot) -> bool {
+        self.groups.iter().flat_map(|window| &window.calls).any(|call| call.slot == slot)
+    }
+
+    fn add(&mut self, call: WindowCall, partition: Vec<Expr>, order: Vec<SortKey>) -> Result<()> {
+        let same_key =
+            |(a, b): (&SortKey, &SortKey)| a.descending == b.descending && a.expr.is_same(&b.expr);
+        let same = self.groups.iter_mut().find(|known| {
+            all_same(&known.partition, &partition)
+                && known.order.len() == order.len()
+                && known.order.iter().zip(&order).all(same_key)
+        });
+        match same {
+            Some(known) => known.calls.push(call),
+            None => self.groups.push(WindowCalls { partition, order, calls: vec![call] }),
+        }
+        if self.groups.len() > WINDOWS_MAX {
+            return Err(too_deep("different windows in one query", WINDOWS_MAX));
+        }
+        Ok(())
+    }
+}
+
 impl<'a> Binder<'a> {
     pub(super) fn window_call(&mut self, call: &'a ast::Call, over: &'a Over) -> Result<Expr> {
         let (name, scope) = (&*call.name, self.scope());
         if !matches!(scope.clause, Clause::Items | Clause::Order)
-            || scope.in_aggregate
-            || scope.in_window
+            || scope.aggregates.is_inside
+            || scope.windows.is_inside
         {
             let message = format!("You cannot use the window function '{name}' in this context.'");
             return Err(Error::new(3593, message));
         }
-        scope.in_window = true;
+        scope.windows.is_inside = true;
         let window = match over {
             Over::Window(spec) => self.specification(spec, 0)?,
             Over::Named(name) => self.named_window(name, 0)?,
@@ -51,23 +84,8 @@ impl<'a> Binder<'a> {
         let (start, end) = self.frame(window.frame, &order)?;
         let slot = self.bindings.slots.allocate_used();
         let call = WindowCall { name: name.to_owned(), function, args, start, end, slot };
-
-        let scope = self.scope();
-        scope.in_window = false;
-        let same_key =
-            |(a, b): (&SortKey, &SortKey)| a.descending == b.descending && a.expr.is_same(&b.expr);
-        let same = scope.windows.iter_mut().find(|known| {
-            all_same(&known.partition, &partition)
-                && known.order.len() == order.len()
-                && known.order.iter().zip(&order).all(same_key)
-        });
-        match same {
-            Some(known) => known.calls.push(call),
-            None => scope.windows.push(WindowCalls { partition, order, calls: vec![call] }),
-        }
-        if scope.windows.len() > WINDOWS_MAX {
-            return Err(too_deep("different windows in one query", WINDOWS_MAX));
-        }
+        self.scope().windows.is_inside = false;
+        self.scope().windows.add(call, partition, order)?;
         // As in MySQL, the value of a BIT column comes out of a window as a number.
         let number = Type::unsigned_bigint().with_nullable(ty.nullable);
         let result = Expr::slot(slot, ty);
@@ -75,7 +93,7 @@ impl<'a> Binder<'a> {
     }
 
     fn named_window(&mut self, name: &str, depth: usize) -> Result<Specification<'a>> {
-        let windows = self.scope().named_windows;
+        let windows = self.scope().windows.named;
         if depth > WINDOWS_MAX {
             return Err(Error::new(3580, "There is a circularity in the window dependency graph."));
         }

@@ -16,8 +16,7 @@ use super::memory::{Reservation, row_bytes};
 use super::simple::Replay;
 use super::sorter::Sorter;
 use super::{Advance, Cursor, Next, Run, VALUE_WORK};
-use crate::expr::{Expr, slots_of};
-use crate::plan::{AggregateCall, Aggregation, Grouping};
+use crate::ir::{AggregateCall, Aggregation, Expr, Grouping, slots_of};
 
 const USER: &str = "the values of one group";
 

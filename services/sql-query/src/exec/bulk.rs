@@ -12,9 +12,8 @@ use sql_types::Result;
 use super::Run;
 use super::fragment::{Received, Reduction, Remote, is_portable};
 use crate::errors::store_error;
-use crate::expr::{Expr, Op, Slot, slots_of};
+use crate::ir::{Expr, Op, Scan, Slot, slots_of};
 use crate::layout::{Decoder, PRIMARY, entry_columns};
-use crate::plan::Scan;
 
 /// A scan with a limit is likely to end soon, so it reads so many pages before it asks other nodes.
 const LIMITED_PAGES: usize = 4;

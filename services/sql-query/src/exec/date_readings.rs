@@ -5,8 +5,8 @@ use sql_types::{Context, DateReading, DateTime, Result, Type, Value};
 
 use super::Run;
 use super::eval::Lazy;
-use crate::bind::with_stack;
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
+use crate::stack::with_stack;
 
 struct Reader {
     reading: DateReading,

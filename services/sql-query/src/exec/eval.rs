@@ -10,9 +10,9 @@ use sql_types::work::spend;
 use sql_types::{Context, Error, Function, Result, Type, Value, convert, recode, store};
 
 use super::{Run, VALUE_WORK};
-use crate::bind::{check_charset, variable_content, without_padding};
-use crate::expr::{Expr, Op, convert_keeping_bytes};
+use crate::ir::{Expr, Op};
 use crate::session::VariableScope;
+use crate::values::{check_charset, convert_keeping_bytes, variable_content, without_padding};
 
 const SHORTCUT_WORK: usize = 20;
 /// Enough for the longest IN list that has no hash table.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use sql_types::Value;
 
 use super::Run;
-use crate::expr::{Expr, Op, Term};
+use crate::ir::{Expr, Op, Term};
 
 /// A statement that has read fewer rows would gain nothing.
 const ROWS_MIN: u64 = 64;

@@ -10,8 +10,7 @@ use sql_types::{Result, Value};
 use super::scan::{ScanCursor, prefetch};
 use super::simple::{Filter, Limited};
 use super::{Advance, Cursor, Next, Run};
-use crate::expr::Slot;
-use crate::plan::{Node, Operator, Scan};
+use crate::ir::{Node, Operator, Scan, Slot};
 
 const BATCH_ROWS_FIRST: usize = 8;
 const BATCH_ROWS_MAX: usize = 128;

@@ -4,7 +4,7 @@ use sql_types::{Error, Json, Kind, Result, Value, store, work};
 
 use super::memory::{Reservation, row_bytes};
 use super::{Advance, Next, Run, VALUE_WORK};
-use crate::plan::{JsonColumn, JsonContent, JsonRows, JsonTable};
+use crate::ir::{JsonColumn, JsonContent, JsonRows, JsonTable};
 
 pub(super) struct JsonCursor<'p> {
     table: &'p JsonTable,

@@ -15,8 +15,7 @@ use super::sorted_file::SortedFile;
 use super::sorter::Sorter;
 use super::spill::{self, SpillReader};
 use super::{Advance, Cursor, Next, Run};
-use crate::expr::{Expr, Slot, Subquery};
-use crate::plan::{JoinKey, Keyed, Lookup, Node};
+use crate::ir::{Expr, JoinKey, Keyed, Lookup, Node, Slot, Subquery};
 
 /// Most keys fit into this.
 const KEY_BYTES: usize = 32;

@@ -13,9 +13,9 @@ use super::Run;
 use super::ranges::Span;
 use super::scan::{Found, KEYS_PER_REQUEST};
 use crate::errors::store_error;
+use crate::ir::{Loose, Scan};
 use crate::layout::Decoder;
-use crate::plan::tactics::Loose;
-use crate::plan::{Scan, key_parts};
+use crate::plan::key_parts;
 
 /// A request costs about as much as this many entries.
 const PAGE_ROWS_MIN: usize = 48;

@@ -9,7 +9,7 @@ use resources::Interrupt;
 use resources::memory::Charge;
 use sql_types::{Error, Result, Value};
 
-use crate::session::Settings;
+use crate::settings::Settings;
 
 /// What a row costs beyond its key and values: vectors and a place in a hash table.
 const ROW_OVERHEAD_BYTES: usize = 80;

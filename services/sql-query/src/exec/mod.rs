@@ -36,6 +36,7 @@ pub(crate) mod sorter;
 mod spill;
 mod spool;
 mod subquery;
+mod text_search;
 mod topic;
 mod window;
 
@@ -51,16 +52,16 @@ use sql_types::work::{report, spend};
 use sql_types::{Context, Error, Result, Value, key};
 use tokio::time::Instant;
 
-use crate::bind::with_stack;
 use crate::errors::too_many_rows;
-use crate::expr::{CacheId, Expr, Op, Slot};
-use crate::fulltext::Searches;
-use crate::plan::{Limit, Node, Operator, SortKey};
-use crate::session::{Environment, Session, Settings};
+use crate::ir::{CacheId, Expr, Limit, Node, Op, Operator, Slot, SortKey};
+use crate::session::{Environment, Session};
+use crate::settings::Settings;
+use crate::stack::with_stack;
 pub use fragment::serve_fragments;
 use fragment::{Contribution, Reduction};
 use memory::Memory;
 pub use spool::{Spool, Spooled};
+use text_search::Searches;
 
 /// After this many rows, a statement checks whether it was cancelled.
 const ROWS_BETWEEN_CHECKS: u32 = 512;

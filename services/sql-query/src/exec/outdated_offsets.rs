@@ -10,8 +10,8 @@ use super::Run;
 use super::ranges::Span;
 use super::scan::Found;
 use crate::errors::store_error;
+use crate::ir::Scan;
 use crate::layout::PRIMARY;
-use crate::plan::Scan;
 use crate::topics::NEXT_OFFSET;
 
 /// The number of the error for such an offset.

@@ -13,9 +13,9 @@ use super::key_sets::{beside_limit, first_values, outside};
 use super::outdated_offsets::refuse_outdated;
 use super::scan::{Found, Locking};
 use crate::errors::store_error;
-use crate::expr::{Expr, Slot};
+use crate::ir::{Bound, Choice, Expr, Lock, Probe, Scan, Slot};
 use crate::layout::{Layout, PRIMARY, Part};
-use crate::plan::{Bound, Choice, Lock, Probe, Scan, key_parts};
+use crate::plan::key_parts;
 use crate::schema::TableKind;
 use crate::topics::MAY_USE_GROUP;
 

@@ -21,8 +21,8 @@ use super::scan::{
     Found, KEYS_PER_REQUEST, Locking, RANGES_AT_ONCE, SHORT_PAGE_ROWS, announce, with_rows,
 };
 use crate::errors::store_error;
+use crate::ir::{OnConflict, Scan};
 use crate::layout::PRIMARY;
-use crate::plan::{OnConflict, Scan};
 
 /// MySQL's error for a lock that is taken, if the request does not wait.
 const WOULD_WAIT: u16 = 3572;

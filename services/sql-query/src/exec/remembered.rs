@@ -9,7 +9,7 @@ use sql_types::{Result, Value, row};
 
 use super::Run;
 use super::memory::{Reservation, row_bytes};
-use crate::expr::{CacheId, Subquery};
+use crate::ir::{CacheId, Subquery};
 
 /// All results together may take this share of the statement's memory.
 const MEMORY_DIVISOR: usize = 32;

@@ -20,10 +20,10 @@ use super::Run;
 use super::ranges::{Span, optional_spans};
 use super::scan::{Found, KEYS_PER_REQUEST, RANGES_AT_ONCE};
 use crate::errors::store_error;
+use crate::ir::{Probe, Scan};
 use crate::layout::PRIMARY;
 use crate::plan::cost::{FETCH_COST, RANGE_COST};
 use crate::plan::tactics::FIRST_TRY_ENTRIES;
-use crate::plan::{Probe, Scan};
 
 /// A scan that ends within this many entries meets no rival.
 const UNCHALLENGED_ENTRIES: usize = 128;

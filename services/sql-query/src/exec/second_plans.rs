@@ -10,8 +10,7 @@ use sql_types::{Context, Result};
 
 use super::lookup::LookupCursor;
 use super::{Advance, Cursor, Next, Run};
-use crate::expr::CacheId;
-use crate::plan::Decorrelated;
+use crate::ir::{CacheId, Decorrelated};
 use crate::programs::is_about_one_row;
 
 #[derive(Default)]

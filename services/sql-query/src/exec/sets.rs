@@ -9,8 +9,7 @@ use super::memory::{Reservation, row_bytes};
 use super::simple::Replay;
 use super::sorter::{Sorted, Sorter};
 use super::{Advance, Cursor, Next, Run};
-use crate::expr::{CacheId, Expr, Slot};
-use crate::plan::{Difference, Node, Recursive};
+use crate::ir::{CacheId, Difference, Expr, Node, Recursive, Slot};
 
 /// Streams rows while their keys fit into memory. Later rows are sorted by key to drop the
 /// duplicates among them, and then by their position to get their order back.

@@ -7,8 +7,7 @@ use sql_types::{Result, Value};
 use super::fragment::Reduction;
 use super::sorter::{Sorted, Sorter};
 use super::{Advance, Cursor, Next, Run};
-use crate::expr::{Expr, Slot};
-use crate::plan::{Limit, Sort};
+use crate::ir::{Expr, Limit, Slot, Sort};
 use crate::schema::Table;
 
 pub(super) struct Values<'p> {

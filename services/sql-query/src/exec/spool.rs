@@ -5,7 +5,7 @@ use sql_types::{Result, Value};
 
 use super::memory::{Memory, row_bytes};
 use super::sorter::{Sorted, Sorter};
-use crate::session::Settings;
+use crate::settings::Settings;
 
 /// A batch takes further rows until it has this size.
 const BATCH_BYTES: usize = 4 << 20;

@@ -10,7 +10,7 @@ use sql_types::{Comparator, Context, Error, Result, Value, key, work};
 use super::lookup::{Builder, RowTable};
 use super::memory::{Reservation, row_bytes};
 use super::{Cursor, Run, VALUE_WORK};
-use crate::expr::{Comparison, Expr, InList, Op, Subquery};
+use crate::ir::{Comparison, Expr, InList, Op, Subquery};
 
 const USER: &str = "the rows of IN, ANY or ALL";
 

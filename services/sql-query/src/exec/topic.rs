@@ -3,7 +3,7 @@
 use sql_types::Result;
 
 use super::{Advance, Next, Run};
-use crate::plan::TopicScan;
+use crate::ir::TopicScan;
 use crate::topics::{Narrowing, TopicRows};
 
 pub(super) struct TopicCursor<'p> {

@@ -8,7 +8,7 @@ use sql_types::{Error, Result, Value, work};
 use super::frames::SlidingAggregate;
 use super::pages::PagedRows;
 use super::{Advance, Cursor, Next, Run, VALUE_WORK};
-use crate::plan::{Edge, Window, WindowCall, WindowFunction};
+use crate::ir::{Edge, Window, WindowCall, WindowFunction};
 
 // A kept row has these two values, then the inputs of each call, and then the saved slots.
 /// The number of the row's group of peers, which are the rows that sort alike.

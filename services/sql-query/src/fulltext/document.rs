@@ -10,7 +10,7 @@ use super::WORD_WORK;
 use super::query::{Evidence, Phrase, Query, WordId};
 use super::words::Tokenizer;
 
-pub(super) struct Document {
+pub(crate) struct Document {
     counts: Vec<(WordId, u32)>,
     /// If the query has phrases: its words in the order of the text.
     occurrences: Vec<Occurrence>,

@@ -6,7 +6,7 @@
 use sql_types::Charset;
 
 /// Returns whether a character is a letter, a digit or an underscore.
-pub(super) fn is_word_character(character: char, charset: Charset) -> bool {
+pub(crate) fn is_word_character(character: char, charset: Charset) -> bool {
     if character.is_ascii() {
         return character.is_ascii_alphanumeric() || character == '_';
     }

@@ -11,7 +11,7 @@
 //! a row's lock may write its postings.
 //!
 //! The relevance of a row depends only on its own text and on one weight for each word of the
-//! query. A [`Search`] reads the postings of those words, which give the weights and the rows that
+//! query. The executor reads the postings of those words, which give the weights and the rows that
 //! may match. Those rows are then checked like any others, so phrases need no stored positions, and
 //! a locking read judges the version that it has locked.
 //!
@@ -21,14 +21,12 @@
 //! | `query` | holds a parsed query, and ranks a row |
 //! | `syntax`, `ngram_syntax` | parse the text after AGAINST |
 //! | `document` | finds a query's words and phrases in a row |
-//! | `search` | reads the postings of a query |
 
-mod document;
+pub(crate) mod document;
 mod letters;
 mod ngram_syntax;
-mod query;
-mod search;
-mod syntax;
+pub(crate) mod query;
+pub(crate) mod syntax;
 mod words;
 
 use std::collections::BTreeMap;
@@ -39,19 +37,16 @@ use resources::memory::Charge;
 use sql_types::work::spend;
 use sql_types::{Error, Result, Value};
 
-use crate::layout::{INDEX_PREFIX_BYTES, index_prefix};
-use crate::schema::{Index, IndexId, IndexState, Table, TableId};
+use crate::schema::{INDEX_PREFIX_BYTES, Index, IndexId, IndexState, Table, TableId, index_prefix};
 use words::Tokenizer;
 
-pub(crate) use search::{Search, Searches};
-
-const DOCUMENT: u8 = 0;
-const POSTING: u8 = 1;
+pub(crate) const DOCUMENT: u8 = 0;
+pub(crate) const POSTING: u8 = 1;
 const POSTING_FORMAT: u8 = 1;
 /// What a word takes in a map beyond its key.
-const WORD_BYTES: usize = 160;
+pub(crate) const WORD_BYTES: usize = 160;
 /// The work of finding a word and computing its key.
-const WORD_WORK: usize = 100;
+pub(crate) const WORD_WORK: usize = 100;
 
 /// A FULLTEXT index that names its columns by position.
 pub(crate) struct TextIndex {
@@ -60,7 +55,7 @@ pub(crate) struct TextIndex {
     pub name: String,
     pub columns: Vec<usize>,
     pub state: IndexState,
-    tokenizer: Tokenizer,
+    pub tokenizer: Tokenizer,
 }
 
 /// How the text after AGAINST is read.
@@ -89,11 +84,11 @@ pub(crate) struct Postings {
 }
 
 /// One word of one row.
-struct Posting<'a> {
-    primary_key: &'a [u8],
-    count: u32,
+pub(crate) struct Posting<'a> {
+    pub primary_key: &'a [u8],
+    pub count: u32,
     /// Empty unless the tokenizer needs it to recognize prefixes.
-    text: &'a str,
+    pub text: &'a str,
 }
 
 impl TextIndex {
@@ -135,11 +130,11 @@ impl TextIndex {
         Ok(Postings { entries, _charge: charge })
     }
 
-    fn key(&self, kind: u8, first: &[u8], second: &[u8]) -> Bytes {
+    pub fn key(&self, kind: u8, first: &[u8], second: &[u8]) -> Bytes {
         [&index_prefix(self.table, self.id)[..], &[kind], first, second].concat().into()
     }
 
-    fn decode<'a>(&self, key: &'a [u8], value: &'a [u8]) -> Result<Posting<'a>> {
+    pub fn decode<'a>(&self, key: &'a [u8], value: &'a [u8]) -> Result<Posting<'a>> {
         if let [POSTING_FORMAT, a, b, c, d, high, low, ref text @ ..] = *value
             && let start = INDEX_PREFIX_BYTES + 1 + usize::from(u16::from_be_bytes([high, low]))
             && let (Some(primary_key), Ok(text)) = (key.get(start..), str::from_utf8(text))

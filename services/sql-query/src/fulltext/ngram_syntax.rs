@@ -17,7 +17,7 @@ struct Parser<'a> {
     query: Query,
 }
 
-pub(super) fn parse(text: &str, is_boolean: bool, tokenizer: &Tokenizer) -> Result<Query> {
+pub(crate) fn parse(text: &str, is_boolean: bool, tokenizer: &Tokenizer) -> Result<Query> {
     let mut query = Query::default();
     if !is_boolean {
         for token in tokenizer.tokens(text) {

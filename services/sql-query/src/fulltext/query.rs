@@ -17,10 +17,10 @@ const DEPTH_MAX: usize = 32;
 const WORDS_MAX: usize = 10_000;
 
 /// A position in [`Query::words`].
-pub(super) type WordId = usize;
+pub(crate) type WordId = usize;
 
 #[derive(Default)]
-pub(super) struct Query {
+pub(crate) struct Query {
     pub words: Vec<Word>,
     /// The words that are not prefixes, by their keys.
     pub ids: HashMap<Vec<u8>, WordId>,
@@ -30,16 +30,16 @@ pub(super) struct Query {
     size: usize,
 }
 
-pub(super) struct Word {
+pub(crate) struct Word {
     /// Its key, or the stem of a prefix.
     pub key: Vec<u8>,
     pub prefix: Option<String>,
 }
 
-pub(super) type Step = (Operator, Operand);
+pub(crate) type Step = (Operator, Operand);
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Operator {
+pub(crate) enum Operator {
     Optional,
     /// `+`
     Required,
@@ -53,13 +53,13 @@ pub(super) enum Operator {
     Negated,
 }
 
-pub(super) enum Operand {
+pub(crate) enum Operand {
     Word(WordId),
     Phrase(Phrase),
     Group(Vec<Step>),
 }
 
-pub(super) struct Phrase {
+pub(crate) struct Phrase {
     /// All its tokens from the first that is indexed.
     pub sequence: Vec<WordId>,
     /// Those that are indexed, sorted and once each.
@@ -69,7 +69,7 @@ pub(super) struct Phrase {
 }
 
 /// What is known about a row.
-pub(super) trait Evidence {
+pub(crate) trait Evidence {
     /// The query's words that it has, each with how often, sorted by id.
     fn counts(&self) -> &[(WordId, u32)];
 
@@ -184,11 +184,11 @@ impl Query {
 }
 
 /// Adds up in single precision, as InnoDB does.
-pub(super) fn sum(bonus: f32, counts: impl Iterator<Item = (WordId, u32)>, weights: &[f64]) -> f32 {
+pub(crate) fn sum(bonus: f32, counts: impl Iterator<Item = (WordId, u32)>, weights: &[f64]) -> f32 {
     counts.fold(bonus, |rank, (word, count)| rank + (f64::from(count) * weights[word]) as f32)
 }
 
-pub(super) fn check_depth(depth: usize) -> Result<()> {
+pub(crate) fn check_depth(depth: usize) -> Result<()> {
     if depth > DEPTH_MAX {
         let message = format!("A full-text query may nest at most {DEPTH_MAX} parentheses");
         return Err(Error::new(1210, message));

@@ -31,7 +31,7 @@ struct Parser<'a> {
     query: Query,
 }
 
-pub(super) fn parse(text: &str, mode: SearchMode, tokenizer: &Tokenizer) -> Result<Query> {
+pub(crate) fn parse(text: &str, mode: SearchMode, tokenizer: &Tokenizer) -> Result<Query> {
     let is_boolean = mode == SearchMode::Boolean;
     if tokenizer.parser == TextParser::Ngram {
         return ngram_syntax::parse(text, is_boolean, tokenizer);

@@ -9,14 +9,14 @@ use super::letters::is_word_character;
 use crate::schema::TextParser;
 
 /// `innodb_ft_min_token_size` and `innodb_ft_max_token_size`, in characters.
-pub(super) const TOKEN_MIN: usize = 3;
-pub(super) const TOKEN_MAX: usize = 84;
+pub(crate) const TOKEN_MIN: usize = 3;
+pub(crate) const TOKEN_MAX: usize = 84;
 
 /// InnoDB's default list.
 const STOPWORDS: &str = "a about an are as at be by com de en for from how i in is it la of on or \
                          that the this to und was what when where who will with www";
 
-pub(super) struct Tokenizer {
+pub(crate) struct Tokenizer {
     pub parser: TextParser,
     collation: Collation,
     stopwords: OnceLock<HashSet<Vec<u8>>>,
@@ -114,7 +114,7 @@ impl Tokenizer {
 }
 
 /// Returns each pair of neighbouring characters.
-pub(super) fn bigrams(run: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn bigrams(run: &str) -> impl Iterator<Item = &str> {
     let ends = run.char_indices().skip(1).map(|(at, second)| at + second.len_utf8());
     run.char_indices().zip(ends).map(|((start, _), end)| &run[start..end])
 }

@@ -4,8 +4,8 @@
 //! silent: the tool compares the replica's row with the source's, and reports a difference.
 
 use super::counts_rows;
-use crate::bind::with_stack;
 use crate::schema::Column;
+use crate::stack::with_stack;
 use crate::syntax::tree::{Expr, Select, SelectItem};
 
 const COLUMNS: &str = "db,tbl,chunk,chunk_index,lower_boundary,upper_boundary,this_cnt,this_crc";

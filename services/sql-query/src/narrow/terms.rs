@@ -8,8 +8,8 @@ use sql_types::{Argument, Charset, Collation, Function, Kind, Type, Value};
 
 use super::conversions::{self, is_exact, is_plain_text, is_real, plain_number};
 use super::{Inputs, Judged, ONE_TABLE, refuse, require};
-use crate::bind::with_stack;
 use crate::schema::Table;
+use crate::stack::with_stack;
 use crate::syntax::tree::{Call, Case, Expr, Literal, Temporal};
 
 const CLOCKS: [&str; 9] = [
@@ -303,16 +303,8 @@ fn check_digits(term: Term) -> Judged<Term> {
 }
 
 fn literal_value(literal: &Literal) -> Judged<Value> {
-    Ok(match literal {
-        Literal::Null => Value::Null,
-        Literal::Boolean(truth) => Value::from(*truth),
-        Literal::Number(digits) => Value::number(digits)?,
-        Literal::Text(text) => Value::from(&**text),
-        Literal::Bytes(bytes) => Value::Binary(bytes.to_vec().into()),
-        Literal::Hex(digits) => Value::hex_literal(digits)?,
-        Literal::Bits(digits) => Value::bit_literal(digits)?,
-        Literal::Parameter(_) => return refuse("a parameter"),
-    })
+    require(!matches!(literal, Literal::Parameter(_)), "a parameter")?;
+    Ok(crate::values::literal_value(literal)?)
 }
 
 fn introduced_literal(charset: &str, literal: &Literal) -> Judged<Term> {

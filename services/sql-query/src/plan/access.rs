@@ -8,14 +8,14 @@ use std::ops::Range;
 
 use sql_types::Context;
 
+use super::Slots;
 pub(super) use super::cost::SORT_COST;
 use super::cost::{FETCH_COST, POINT_COST, RANGE_COST, REQUEST_COST, TERMS_PER_ROW};
-use super::logical::Stored;
 use super::restrictions::{FEW_BRANCHES, Matcher, Restriction, Restrictions};
 use super::selectivity::Estimator;
-use super::tactics::{self, Tactics};
-use super::{Bound, Choice, Probe, Slots, SortKey};
-use crate::expr::{Comparison, Expr, Op, Slot};
+use super::tactics::{self};
+use crate::ir::logical::Stored;
+use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot, SortKey, Tactics};
 use crate::layout::{PRIMARY, Part};
 
 /// A table that was smaller when it was analyzed may have grown since.

@@ -1,16 +1,17 @@
 //! Plans the clauses that follow the joins of a SELECT.
 
+use super::Slots;
 use super::decorrelate::Candidate;
 use super::derived::plan_derived;
 use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
 };
 use super::join::Goal;
-use super::logical::{Block, Item};
-use super::{
-    Aggregation, Grouping, Limit, Node, Operator, Rows, Slots, Sort, SortKey, Window, WindowCalls,
+use crate::ir::logical::{Block, Item};
+use crate::ir::{
+    AggregateCall, Aggregation, Expr, Grouping, Limit, Node, Operator, Rows, Slot, Sort, SortKey,
+    Window, WindowCalls, slots_of,
 };
-use crate::expr::{Expr, Slot, slots_of};
 
 /// Plans a query. `repeated` says that it will run once for each row of another.
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
@@ -130,7 +131,7 @@ pub(super) fn aggregate(
     mut sorted: bool,
 ) -> Node {
     // Programs expect the groups of GROUP_CONCAT and DISTINCT aggregates in order, as in MySQL.
-    let sorts = |call: &super::AggregateCall| call.distinct || call.name == "group_concat";
+    let sorts = |call: &AggregateCall| call.distinct || call.name == "group_concat";
     sorted |= keys.is_empty();
     if !sorted && (grouping.rollup.is_some() || grouping.calls.iter().any(sorts)) {
         let read = grouping.calls.iter().flat_map(|call| call.exprs()).chain(&grouping.keys);

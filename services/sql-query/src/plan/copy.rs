@@ -2,9 +2,9 @@
 //!
 //! A copy writes the same slots as its original, so only one of the two may run at a time.
 
-use super::logical::{Block, Branch, Joined, Member, SetOperation, Source, SourceKind};
-use crate::bind::with_stack;
+use crate::ir::logical::{Block, Branch, Joined, Member, SetOperation, Source, SourceKind};
 use crate::schema::TableKind;
+use crate::stack::with_stack;
 
 /// A query with more tables and derived tables than this is not worth planning twice.
 const SOURCES_MAX: usize = 64;

@@ -3,9 +3,9 @@
 use sql_types::Kind;
 
 use super::copy::copy;
-use super::logical::Joined;
 use super::plain::are_keys;
-use crate::expr::Expr;
+use crate::ir::Expr;
+use crate::ir::logical::Joined;
 
 pub(super) struct Correlation {
     /// The join without the conditions that read the outer row.

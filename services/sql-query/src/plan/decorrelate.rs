@@ -11,26 +11,16 @@
 
 use sql_types::{Comparator, Kind};
 
+use super::Slots;
 use super::block::aggregate;
 use super::correlation::Correlation;
 use super::join::{Goal, plan_joins};
-use super::logical::Block;
 use super::steps::BUILD_COST;
-use super::work::Work;
-use super::{AggregateCall, Grouping, JoinKey, Lookup, Node, Operator, Slots, SortKey};
-use crate::expr::{CacheId, Expr, slots_of};
-
-/// Each of the three plans puts the results into the slots of the calls.
-pub(crate) struct Decorrelated {
-    /// The aggregate for the current outer row.
-    pub each: Node,
-    pub groups: Lookup,
-    /// The aggregate of no rows.
-    pub empty: Node,
-    /// The estimated cost of one run of `each`, and what all runs together may cost.
-    pub cost: f64,
-    pub budget: f64,
-}
+use crate::ir::logical::Block;
+use crate::ir::{
+    AggregateCall, CacheId, Decorrelated, Expr, Grouping, JoinKey, Lookup, Node, Operator, SortKey,
+    Work, slots_of,
+};
 
 /// An aggregate whose only connections with the outer row are equalities.
 pub(super) struct Candidate {

@@ -8,15 +8,14 @@ use std::ops::Range;
 
 use sql_types::Value;
 
-use super::initializers;
 use super::keyed::{self, Equality};
-use super::logical::{Block, Joined, Member, Source, SourceKind};
 use super::plain::{only_tests, restated, tested, unwidened};
 use super::sets::plan_set;
 use super::simplify::{filter_before_grouping, simplify};
-use super::{Limit, Node, Slots, SortKey, plan_block};
-use crate::bind::with_stack;
-use crate::expr::{Expr, Op, Slot};
+use super::{Slots, initializers, plan_block};
+use crate::ir::logical::{Block, Joined, Member, Source, SourceKind};
+use crate::ir::{Expr, Limit, Node, Op, Slot, SortKey};
+use crate::stack::with_stack;
 use crate::syntax::DEPTH_MAX;
 
 /// A copied condition may not grow beyond this many terms.

@@ -5,10 +5,10 @@
 use super::access::Request;
 use super::cost::REQUEST_COST;
 use super::join::{Goal, plan_joins};
-use super::logical::{Joined, Member, Source, SourceKind, Stored};
-use super::tactics::{Loose, is_plain_read};
-use super::{Grouping, Limit, Node, Operator, Scan, Slots, SortKey, key_parts};
-use crate::expr::{Expr, Op, Slot};
+use super::tactics::is_plain_read;
+use super::{Slots, key_parts};
+use crate::ir::logical::{Joined, Member, Source, SourceKind, Stored};
+use crate::ir::{Expr, Grouping, Limit, Loose, Node, Op, Operator, Scan, Slot, SortKey};
 use crate::layout::PRIMARY;
 
 /// A query with more calls of MIN and MAX than this reads its rows once.

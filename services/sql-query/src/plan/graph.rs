@@ -6,14 +6,14 @@
 use std::cell::RefCell;
 use std::ops::Range;
 
-use super::logical::{Joined, Member, Source};
 use super::plain::{call, equal_columns, equal_sets};
 use super::semi::{self, Semi};
 use super::simplify::{CONDITIONS_MAX, simplify_outer_joins};
 use super::steps::Estimates;
 use super::{Slots, topic};
-use crate::bind::with_stack;
-use crate::expr::{Expr, Slot};
+use crate::ir::logical::{Joined, Member, Source};
+use crate::ir::{Expr, Slot};
+use crate::stack::with_stack;
 
 /// No equalities are derived among more equal columns than this.
 const EQUAL_COLUMNS_MAX: usize = 8;

@@ -6,10 +6,10 @@
 
 use sql_types::Value;
 
-use super::logical::{Block, Joined, Member, Source, SourceKind};
+use super::Slots;
 use super::restrictions::value_count;
-use super::{Lookup, Node, Operator, Slots};
-use crate::expr::{CacheId, Expr, Op};
+use crate::ir::logical::{Block, Joined, Member, Source, SourceKind};
+use crate::ir::{CacheId, Expr, Lookup, Node, Op, Operator};
 
 /// Takes such tables out of a join that has others too. Each is computed once in the statement.
 pub(super) fn take(joined: &mut Joined, slots: &Slots) -> Vec<Node> {

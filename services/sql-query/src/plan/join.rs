@@ -6,17 +6,20 @@ use sql_types::Comparator;
 
 use super::access::Access;
 use super::graph::{Graph, Members, Vertex};
-use super::keyed::{self, Keyed};
-use super::logical::{Joined, Source, SourceKind, Stored};
+use super::keyed::{self};
 use super::order::{Step, Want};
 use super::plain::are_keys;
 use super::semi::{Driver, Semi};
 use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
-use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, initializers, topic};
-use crate::bind::with_stack;
-use crate::expr::{CacheId, Expr, Slot};
+use super::{Slots, initializers, topic};
+use crate::ir::logical::{Joined, Source, SourceKind, Stored};
+use crate::ir::{
+    CacheId, Expr, JoinKey, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan, Slot,
+    SortKey,
+};
 use crate::layout::{Decoder, PRIMARY};
 use crate::schema::TableKind;
+use crate::stack::with_stack;
 
 /// What the query would like of its joins.
 #[derive(Clone, Copy, Default)]
@@ -289,9 +292,7 @@ fn scan(
     let decoder = Decoder::new(&table.layout.table, |at| computes || is_filtered || is_read(at));
     // MySQL's read is not semi-consistent if its rows are sorted.
     let lock = table.lock.map(|lock| match (lock.conflict, access.backward) {
-        (super::OnConflict::WaitIfMatching, None) => {
-            super::Lock { conflict: super::OnConflict::Wait, ..lock }
-        }
+        (OnConflict::WaitIfMatching, None) => Lock { conflict: OnConflict::Wait, ..lock },
         _ => lock,
     });
     let scan = Scan {

@@ -9,32 +9,17 @@
 
 use super::copy::copy_query;
 use super::derived::{keeps_groups_whole, may_skip_rows};
-use super::logical::{Block, Joined, Member, Source, SourceKind};
 use super::plain::{are_keys, call, equal_columns, unwidened};
 use super::steps::Method;
-use super::work::Work;
-use super::{Node, Slots, plan_block};
-use crate::bind::with_stack;
-use crate::expr::{CacheId, Expr, Slot, slots_of};
+use super::{Slots, plan_block};
+use crate::ir::logical::{Block, Joined, Member, Source, SourceKind};
+use crate::ir::{CacheId, Expr, Keyed, Node, Slot, Work, slots_of};
+use crate::stack::with_stack;
 
 /// A table gets such plans for its joins with at most this many other tables.
 const PLANS_MAX: usize = 2;
 /// If the whole table is expected to be needed, this share of its cost is spent on keys first.
 const TRIAL_SHARE: f64 = 0.1;
-
-pub(crate) struct Keyed {
-    pub id: CacheId,
-    pub input: Node,
-    /// The slots of the key.
-    pub outer: Vec<Slot>,
-    pub work: Work,
-    /// What all keys together may cost. Until the join is built, it is the cost of the whole table.
-    pub budget: f64,
-    /// Whether the keys are expected to stay within the budget.
-    pub is_expected: bool,
-    /// The conditions of the join on which it relies.
-    pub equalities: Vec<Expr>,
-}
 
 /// An equality between a column of the derived table and one of another table.
 pub(super) struct Equality {

@@ -10,11 +10,11 @@ use sql_types::Type;
 use super::Slots;
 use super::copy::copy;
 use super::graph::Graph;
-use super::logical::{Block, Joined, Member, SourceKind};
 use super::order::Want;
 use super::plain::{are_alike, call, unwidened};
-use super::semi::{self, Joinable, exists, leads_index};
-use crate::expr::{Expr, Op, Slot};
+use super::semi::{self, exists, leads_index};
+use crate::ir::logical::{Block, Joined, Member, SourceKind};
+use crate::ir::{Expr, Joinable, Membership, Op, Slot};
 use crate::syntax::tree::SetOperator;
 
 const BRANCHES_MAX: usize = 8;
@@ -22,16 +22,6 @@ const BRANCHES_MAX: usize = 8;
 const DEPTH: usize = semi::DEPTH_MAX;
 /// What a lookup costs beyond its estimate, since the query waits for each one.
 const WAIT_COST: f64 = 50.0;
-
-/// Another way to compute `value IN (subquery)`.
-pub(crate) struct Membership {
-    /// It takes the value.
-    pub slot: Slot,
-    /// The result: true, false or NULL.
-    pub result: Expr,
-    /// After this many values, it is cheaper to collect those of the subquery.
-    pub uses_max: u64,
-}
 
 impl Membership {
     /// `ty` is the type of the value, and `outer` are the slots of enclosing queries that are read.

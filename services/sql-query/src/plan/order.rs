@@ -8,11 +8,11 @@
 use sql_types::Value;
 use sql_types::work::spend;
 
+use super::Slots;
 use super::access::SORT_COST;
 use super::graph::{Graph, Members, Vertex};
 use super::steps::{Addition, Method, Way};
-use super::{Limit, Slots, SortKey};
-use crate::expr::Expr;
+use crate::ir::{Expr, Limit, SortKey};
 
 /// With more members than this, the search is only greedy, from a few first members.
 const EXHAUSTIVE_MAX: usize = 10;

@@ -6,7 +6,7 @@
 
 use sql_types::{Argument, Comparator, Context, Function, Kind, Type};
 
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 /// Returns whether values of both types compare with each other exactly as they do among
 /// themselves, without a conversion that could warn or fail.

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use sql_types::{Context, Value};
 
 use super::Slots;
-use super::logical::{Block, Joined, Member, SourceKind};
 use super::selectivity::{Estimator, Known};
-use crate::expr::{Expr, Slot};
+use crate::ir::logical::{Block, Joined, Member, SourceKind};
+use crate::ir::{Expr, Slot};
 use crate::layout::Layout;
-use crate::statistics::Statistics;
+use crate::schema::Statistics;
 
 /// A plan is kept while each estimate stays within this factor of the one that it was made for.
 const FACTOR_MAX: f64 = 4.0;

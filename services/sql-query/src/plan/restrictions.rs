@@ -6,10 +6,9 @@ use std::sync::Arc;
 use sql_types::work::{report, spend};
 use sql_types::{Charset, Collation, Comparator, Context, Kind, Type, Value, key};
 
-use super::logical::Stored;
 use super::plain::are_keys;
-use super::{Bound, Choice, InColumn, Probe};
-use crate::expr::{Comparison, Expr, Op, Slot, Subquery};
+use crate::ir::logical::Stored;
+use crate::ir::{Bound, Choice, Comparison, Expr, InColumn, Op, Probe, Slot, Subquery};
 use crate::layout::{Layout, PRIMARY, Part};
 
 const CONDITION_WORK: usize = 100;

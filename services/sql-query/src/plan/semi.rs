@@ -12,43 +12,21 @@ use std::sync::Arc;
 
 use sql_types::{Kind, Type, Value};
 
+use super::Slots;
 use super::copy::copy;
 use super::graph::Graph;
-use super::logical::{Block, Item, Joined, Source, SourceKind};
-use super::membership::Membership;
 use super::order::Want;
 use super::plain::{are_alike, call, tested};
 use super::simplify::{simplify, tests_outside};
-use super::{Grouping, Limit, Lock, Rows, Slots};
-use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
+use crate::ir::logical::{Block, Item, Joined, Source, SourceKind};
+use crate::ir::{
+    Alternatives, CacheId, Comparison, Expr, Grouping, Joinable, Limit, Lock, Op, Rows, Slot,
+    Subquery, slots_of,
+};
 
 /// Each level is planned again for the levels above it, so these bound the time of planning.
 pub(super) const DEPTH_MAX: usize = 2;
 pub(super) const SUBQUERIES_MAX: usize = 16;
-
-/// What may take the place of a subquery's own plan.
-#[derive(Default)]
-pub(crate) struct Alternatives {
-    pub joinable: Option<Joinable>,
-    /// The same in a statement that changes rows.
-    pub joinable_in_write: Option<Joinable>,
-    pub membership: Option<Membership>,
-    /// Whether an index may be searched for the rows of an IN that has several columns.
-    pub gives_tuples: bool,
-    /// If the planner has made this IN: the condition that decides if its rows raise anything.
-    pub fallback: Option<Expr>,
-    /// Whether its results are kept for other outer values than the last.
-    pub is_remembered: bool,
-    /// Whether not even the last result is kept. A function may have effects although it is declared
-    /// DETERMINISTIC, and MySQL runs a correlated subquery for each row.
-    pub runs_for_each_row: bool,
-}
-
-/// The tables, conditions and columns of a subquery that only joins and filters.
-pub(crate) struct Joinable {
-    pub(super) from: Joined,
-    pub(super) items: Vec<Expr>,
-}
 
 impl Joinable {
     /// `is_exists` says that only the existence of a row matters.

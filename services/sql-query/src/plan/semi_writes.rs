@@ -9,18 +9,18 @@ use std::sync::Arc;
 
 use sql_types::{Comparator, Type};
 
+use super::Slots;
 use super::copy::copy;
 use super::correlation::Correlation;
 use super::cost::REQUEST_COST;
 use super::graph::Graph;
-use super::logical::{Block, Joined};
 use super::order::{LIMIT_RISK, Order, Want};
 use super::plain::{are_keys, call};
-use super::semi::{self, Joinable, SUBQUERIES_MAX, exists, needs_its_place, without_nulls};
+use super::semi::{self, SUBQUERIES_MAX, exists, needs_its_place, without_nulls};
 use super::simplify::simplify;
 use super::steps::BUILD_COST;
-use super::{Alternatives, Rows, Slots};
-use crate::expr::{CacheId, Comparison, Expr, Op, Subquery, slots_of};
+use crate::ir::logical::{Block, Joined};
+use crate::ir::{Alternatives, CacheId, Comparison, Expr, Joinable, Op, Rows, Subquery, slots_of};
 
 /// The subqueries within these copies keep the plans that they have.
 const DEPTH: usize = semi::DEPTH_MAX;

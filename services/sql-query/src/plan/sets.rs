@@ -1,9 +1,9 @@
 //! Plans UNION, INTERSECT and EXCEPT.
 
-use super::logical::SetOperation;
-use super::{Difference, Node, Operator, Slots, plan_block};
-use crate::bind::with_stack;
-use crate::expr::{Expr, Slot, slots_of};
+use super::{Slots, plan_block};
+use crate::ir::logical::SetOperation;
+use crate::ir::{Difference, Expr, Node, Operator, Slot, slots_of};
+use crate::stack::with_stack;
 use crate::syntax::tree::SetOperator;
 
 /// Returns operators that fill the slots from `first` on.

@@ -4,10 +4,10 @@
 //! Statements that lock rows get no new conditions, so that they lock what their text names.
 
 use super::Slots;
-use super::logical::{Block, Joined, Member};
 use super::plain::{equal_columns, equal_sets, only_tests, restated, tested};
-use crate::bind::with_stack;
-use crate::expr::{Expr, Op};
+use crate::ir::logical::{Block, Joined, Member};
+use crate::ir::{Expr, Op};
+use crate::stack::with_stack;
 
 /// Nothing is derived once there are this many conditions, or from an OR of this many terms.
 pub(super) const CONDITIONS_MAX: usize = 256;

@@ -5,16 +5,15 @@
 
 use std::collections::HashMap;
 
-use super::Slots;
 use super::access::{Access, Request};
 use super::graph::{Graph, Members, Vertex};
-use super::logical::{Source, SourceKind, Stored};
 use super::order::{Order, Want};
 use super::selectivity::{Estimator, guessed_share};
 use super::semi::{Driver, Semi};
-use super::{keyed, topic};
-use crate::bind::with_stack;
-use crate::expr::{Expr, slots_of};
+use super::{Slots, keyed, topic};
+use crate::ir::logical::{Source, SourceKind, Stored};
+use crate::ir::{Expr, slots_of};
+use crate::stack::with_stack;
 
 pub(super) const VIRTUAL_ROWS: f64 = 100.0;
 /// The cost of keeping a row in a hash table, and of looking a key up in one.

@@ -1,12 +1,11 @@
 //! What a scan may do to read less than its probes find. None of it changes the query's result.
 
-use super::Probe;
 use super::access::{Request, Route};
 use super::cost::FETCH_COST;
 use super::key_parts;
-use super::logical::Stored;
 use super::restrictions::{FEW_BRANCHES, Restriction, Restrictions, value_count};
-use crate::expr::{Comparison, Expr, Op};
+use crate::ir::logical::Stored;
+use crate::ir::{Comparison, Expr, Op, Probe, Tactics};
 use crate::layout::{Layout, PRIMARY};
 use crate::schema::TableKind;
 
@@ -20,46 +19,6 @@ pub(crate) const FIRST_TRY_ENTRIES: usize = 200;
 const LEADING_ROWS_MAX: f64 = 4_096.0;
 /// The number of keys that an intersection is planned to hold.
 const INTERSECTED_ROWS: std::ops::Range<f64> = 100.0..30_000.0;
-
-#[derive(Clone, Default)]
-pub(crate) struct Tactics {
-    /// Other sets of probes, each of which also finds all rows that match. The most promising
-    /// comes first.
-    pub rivals: Vec<Vec<Probe>>,
-    /// A rival may read one entry for so many that the scan has read.
-    pub pace: usize,
-    /// If the first rival is expected to win: how many entries it may read before the scan starts.
-    pub head_start: usize,
-    /// More sets of probes in the scan's own index. Only the keys that all of them find are read.
-    pub narrowings: Vec<Vec<Probe>>,
-    /// Probes of another index, and the most entries to read there. Only the rows that they find
-    /// too are fetched.
-    pub intersection: Option<(Vec<Probe>, usize)>,
-    /// The conditions that are checked on an index entry, before its row is fetched.
-    pub entry_filter: Option<Expr>,
-    /// Whether the entries hold all that the conditions read.
-    pub entries_decide: bool,
-    /// Whether nothing looks at the rows within the offset of the scan's limit.
-    pub skips_offset: bool,
-    pub loose: Option<Loose>,
-}
-
-/// The query needs only the ends of each group of entries that agree in their first parts.
-#[derive(Clone, Copy)]
-pub(crate) struct Loose {
-    pub parts: usize,
-    /// The column after those parts, if MIN or MAX reads it. Its NULLs do not count as an end.
-    pub operand: Option<usize>,
-    /// Whether the first and the last row of a group are needed, in the order of the index.
-    pub needs_first: bool,
-    pub needs_last: bool,
-}
-
-impl Tactics {
-    pub fn rival_leads(&self) -> bool {
-        self.head_start > 0
-    }
-}
 
 /// Returns whether an ordinary table is read without locks.
 pub(super) fn is_plain_read(table: &Stored) -> bool {

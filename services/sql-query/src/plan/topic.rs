@@ -5,25 +5,14 @@ use std::sync::Arc;
 
 use sql_types::Type;
 
-use super::logical::{Member, SourceKind};
-use super::{Node, Operator, Slots};
-use crate::expr::{Expr, Op, Slot};
+use super::Slots;
+use crate::ir::logical::{Member, SourceKind};
+use crate::ir::{Expr, Node, Op, Operator, Slot, TopicScan};
 use crate::schema::{Table, TableKind};
 use crate::topics::{MAY_USE_GROUP, Narrowing, OFFSET, TIMESTAMP};
 
 /// Nothing is known about the size of a topic.
 const TOPIC_ROWS: f64 = 100.0;
-
-/// Reads the records of a topic.
-pub(crate) struct TopicScan {
-    pub table: Arc<Table>,
-    pub alias: String,
-    /// The slot of the first column.
-    pub first: Slot,
-    /// By the position of the column.
-    pub narrowings: Vec<(usize, Narrowing<Expr>)>,
-    pub wanted: Vec<bool>,
-}
 
 /// The binder takes a topic for a stored table, so that it can be the target of an INSERT.
 pub(super) fn separate_topics(members: &mut [Member]) {

@@ -2,19 +2,8 @@
 
 use super::cost::REQUEST_COST;
 use super::steps::{BUILD_COST, PROBE_COST};
-use super::{Node, Operator, Probe};
-use crate::bind::with_stack;
-
-/// Costs are in rows of a sequential scan. Subqueries in expressions are not counted.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Work {
-    /// Once in the statement.
-    pub once: f64,
-    /// Each time that the operators are opened.
-    pub each: f64,
-    /// Whether an index is searched for the values of another table's row.
-    pub searches: bool,
-}
+use crate::ir::{Node, Operator, Probe, Work};
+use crate::stack::with_stack;
 
 impl Work {
     pub(super) fn of(node: &Node) -> Work {

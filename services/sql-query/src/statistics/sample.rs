@@ -16,9 +16,9 @@ use resources::memory::Charge;
 use sql_store::{Direction, KeyRange, View};
 use sql_types::Result;
 
-use super::distribution::leading;
 use crate::errors::store_error;
 use crate::exec::Run;
+use crate::schema::distribution::leading;
 
 const FANOUT: u128 = 4;
 const PAGE_ROWS_MAX: usize = 48;

@@ -10,11 +10,11 @@ use std::hash::Hash;
 use resources::memory::{self, Charge};
 use sql_types::{Kind, Result, Type, Value};
 
-use super::distribution::{WHOLE, hash};
+use super::Effort;
 use super::sample::Sample;
-use super::{Distribution, Effort, Key, Statistics};
 use crate::layout::{Layout, PRIMARY};
-use crate::schema::{Column, IndexState};
+use crate::schema::distribution::{Distribution, Key, WHOLE, hash};
+use crate::schema::{Column, IndexState, Statistics};
 
 /// The columns after these get no distribution. Indexed ones come first.
 const COLUMNS_MAX: usize = 64;

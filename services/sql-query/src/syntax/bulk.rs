@@ -13,7 +13,7 @@ use sql_types::{Aggregate, Charset, Function, Result, SqlMode};
 
 use super::lexer::{Tokens, tokens};
 use super::token::{Token, bare_word, byte_range, is_word};
-use crate::statement::Call;
+use crate::call::Call;
 
 /// Shorter statements are parsed as a whole.
 const STATEMENT_BYTES_MIN: usize = 32 << 10;

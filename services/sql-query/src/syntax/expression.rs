@@ -2,11 +2,12 @@
 
 use sql_types::{Charset, Result, SqlMode};
 
-use super::parser::{Parser, with_stack};
+use super::parser::Parser;
 use super::query::{continue_subquery, continues_query, starts_query, subquery};
 use super::token::{SYSTEM_VARIABLE, Token, USER_VARIABLE, Word};
 use super::tree::{Case, CastType, Expr, Literal, Quantified, Query, Temporal};
 use super::{DEPTH_MAX, calls, is_reserved, too_deep};
+use crate::stack::with_stack;
 
 /// How tightly operators bind, weakest first.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]

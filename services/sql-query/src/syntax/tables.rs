@@ -4,7 +4,7 @@ use sql_types::Result;
 
 use super::calls::charset;
 use super::expression::expression;
-use super::parser::{Parser, with_stack};
+use super::parser::Parser;
 use super::query::{continue_subquery, continues_query, starts_query, subquery};
 use super::token::Token;
 use super::too_deep;
@@ -12,6 +12,7 @@ use super::tree::{
     Alias, ColumnType, Factor, Fallback, HintKind, IndexHint, Join, JoinCondition, JoinKind, Joins,
     JsonColumn, JsonRows, JsonValueColumn, Literal, NamedTable, Path,
 };
+use crate::stack::with_stack;
 
 /// Joins can nest without parentheses, so their number bounds the depth of the tree.
 const JOINS_MAX: usize = 1000;

@@ -19,9 +19,8 @@ use super::{Assignment, BATCH_ROWS, OWN, StoredRow, TableWriter, safe_updates};
 use crate::exec::memory::row_bytes;
 use crate::exec::sorter::{Sorted, Sorter};
 use crate::exec::{Cursor, Interleaved, Run};
-use crate::expr::Slot;
+use crate::ir::{Node, Operator, Scan, Slot};
 use crate::layout::PRIMARY;
-use crate::plan::{Node, Operator, Scan};
 use crate::programs::{Timing, TriggerEvent, is_about_one_row};
 use crate::session::Outcome;
 

@@ -12,7 +12,7 @@ use super::insert::Inserter;
 use super::messages::check_field;
 use crate::exec::sorter::Sorter;
 use crate::exec::{Cursor, Run};
-use crate::plan::{Limit, Rows};
+use crate::ir::{Limit, Rows};
 use crate::programs::TriggerEvent;
 use crate::schema::TableKind;
 

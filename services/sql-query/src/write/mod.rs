@@ -32,9 +32,9 @@ use sql_types::{Context, Result, Value};
 
 use crate::bind::copied_form;
 use crate::bind::row::{generated_columns, row_expression};
-use crate::expr::Expr;
+use crate::ir::partition::Partitioner;
+use crate::ir::{Expr, ViewCheck};
 use crate::layout::{Decoder, Layout};
-use crate::partition::Partitioner;
 use crate::programs::Trigger;
 use crate::schema::{ColumnDefault, ForeignKey, Table, TableId};
 use crate::session::Session;
@@ -44,7 +44,6 @@ pub(crate) use change::{ChangePlan, ChangeTarget};
 pub use finder::RowFinder;
 pub(crate) use insert::{InsertPlan, NewRows, Upsert};
 pub use rebuild::ChangedRows;
-pub(crate) use views::ViewCheck;
 
 /// How many rows share one request for locks.
 const BATCH_ROWS: usize = 512;

@@ -3,8 +3,8 @@
 use sql_types::{Error, Result};
 
 use super::change::ChangePlan;
-use crate::expr::{Comparison, Expr, Op};
-use crate::plan::{Bound, Choice, Node, Operator, Probe, Scan, is_false};
+use crate::ir::{Bound, Choice, Comparison, Expr, Node, Op, Operator, Probe, Scan};
+use crate::plan::is_false;
 
 pub(super) fn check(plan: &ChangePlan) -> Result<()> {
     if reads_whole_target(plan, &plan.node, true) {

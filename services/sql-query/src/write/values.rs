@@ -6,12 +6,12 @@ use bytes::Bytes;
 use sql_types::{Error, Kind, Level, Result, Value, recode, store};
 
 use super::{Assignment, StoredRow, Target};
-use crate::bind::without_padding;
 use crate::exec::Run;
-use crate::expr::{Expr, Slot};
 use crate::indexed::{entry_context, has_default_settings};
+use crate::ir::{Expr, Slot};
 use crate::layout::Entry;
 use crate::schema::ColumnDefault;
+use crate::values::without_padding;
 
 /// The place of a row in its statement.
 #[derive(Clone, Copy)]
@@ -236,7 +236,7 @@ impl Target {
     ) -> Result<()> {
         for (at, expr) in &self.generated {
             if changed.contains(at)
-                || crate::expr::slots_of([expr]).iter().any(|it| changed.contains(it))
+                || crate::ir::slots_of([expr]).iter().any(|it| changed.contains(it))
             {
                 let value = run.compute_on(row, expr)?;
                 row[*at] = self.reject_null(*at, value, place, run)?;

@@ -6,17 +6,8 @@ use sql_types::{Error, Result, Value};
 use super::TableWriter;
 use super::values::forgive;
 use crate::exec::Run;
-use crate::expr::{Expr, Slot};
+use crate::ir::ViewCheck;
 use crate::schema::TableName;
-
-#[derive(Clone)]
-pub(crate) struct ViewCheck {
-    pub view: TableName,
-    /// The slot of the first column of the view's table.
-    pub first: Slot,
-    /// The view's condition, with those of the views that it is made of.
-    pub condition: Expr,
-}
 
 impl TableWriter {
     /// Returns false for a row that is left out because of IGNORE.

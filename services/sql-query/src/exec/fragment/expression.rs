@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sql_types::{Charset, Comparator, DateReading, Function, Type, Value};
 
-use crate::expr::{CacheId, Expr, InList, Op, Slot};
+use crate::ir::{CacheId, Expr, InList, Op, Slot};
 
 const TERMS_MAX: usize = 1024;
 const HEIGHT_MAX: usize = 64;

@@ -18,7 +18,8 @@ use crate::exec::Run;
 use crate::exec::memory::{Reservation, row_bytes};
 use crate::exec::sorter::Sorter;
 use crate::schema::{Table, TableName};
-use crate::session::{Environment, Privilege, Relation, Session, Settings, VariableScope};
+use crate::session::{Environment, Privilege, Relation, Session, VariableScope};
+use crate::settings::Settings;
 
 /// A step ends with the page at which it reaches one of these.
 const STEP_TIME: Duration = Duration::from_millis(500);

@@ -24,9 +24,9 @@ use crate::errors::store_error;
 use crate::exec::Run;
 use crate::exec::ranges::{Span, spans_for_rows};
 use crate::exec::read_committed::only;
-use crate::expr::{Slot, slots_of};
+use crate::ir::{OnConflict, Probe, Scan, Slot, slots_of};
 use crate::layout::PRIMARY;
-use crate::plan::{OnConflict, Probe, Scan, key_parts};
+use crate::plan::key_parts;
 use crate::schema::TableKind;
 
 /// A scan gets batches once it has been opened so often. This is also the size of the first batch.

@@ -6,8 +6,8 @@ use sql_types::{Result, Value};
 
 use crate::errors::store_error;
 use crate::exec::Run;
+use crate::ir::Scan;
 use crate::layout::PRIMARY;
-use crate::plan::Scan;
 
 #[derive(Clone)]
 pub(in crate::exec) struct Found {

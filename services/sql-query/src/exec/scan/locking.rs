@@ -9,7 +9,7 @@ use sql_types::Result;
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::exec::read_committed::only;
-use crate::plan::{Lock, OnConflict, Strength};
+use crate::ir::{Lock, OnConflict, Strength};
 
 #[derive(Clone, Copy)]
 pub(in crate::exec) struct Locking {

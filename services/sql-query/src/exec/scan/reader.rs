@@ -10,8 +10,8 @@ use sql_types::Result;
 use super::{Found, Locking};
 use crate::errors::store_error;
 use crate::exec::ranges::Span;
+use crate::ir::Scan;
 use crate::layout::PRIMARY;
-use crate::plan::Scan;
 
 /// How many keys one request reads or locks, and how many ranges are read at once.
 pub(in crate::exec) const KEYS_PER_REQUEST: usize = 512;

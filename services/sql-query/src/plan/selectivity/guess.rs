@@ -1,7 +1,7 @@
 //! The shares of conditions that no statistics describe.
 
 use super::{DEPTH_MAX, EQUAL, LOOKED_AT_MAX, NULLS, OTHER, PATTERN};
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
 
 /// Returns the share of rows that pass conditions, where no statistics apply.
 pub(crate) fn guessed_share(conditions: &[&Expr]) -> f64 {

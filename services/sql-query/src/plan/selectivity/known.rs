@@ -2,7 +2,8 @@
 
 use sql_types::{Context, Kind, Value};
 
-use crate::expr::{Comparison, Expr, Op, convert_keeping_bytes};
+use crate::ir::{Comparison, Expr, Op};
+use crate::values::convert_keeping_bytes;
 
 /// Larger expressions and longer strings are not evaluated for an estimate.
 const EVALUATED_SIZE_MAX: usize = 24;

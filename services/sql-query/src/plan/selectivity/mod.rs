@@ -13,11 +13,12 @@ use std::ops::Range;
 use sql_types::work::report;
 use sql_types::{Type, Value, key};
 
-use super::logical::Stored;
-use super::{Bound, Choice, Probe, Slots};
-use crate::expr::{Comparison, Expr, Op, Slot};
+use super::Slots;
+use crate::ir::logical::Stored;
+use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot};
 use crate::layout::{Layout, PRIMARY, Part};
-use crate::statistics::{Distribution, Key, Limit, Statistics};
+use crate::schema::Statistics;
+use crate::schema::distribution::{Distribution, Key, Limit};
 use guess::{either, guess, mean};
 
 pub(crate) use guess::guessed_share;

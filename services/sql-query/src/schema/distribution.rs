@@ -7,10 +7,10 @@ use std::fmt::Write;
 use serde::{Deserialize, Serialize};
 use sql_types::{Collation, Kind, Type, Value, key};
 
-use crate::schema::ColumnId;
+use super::ColumnId;
 
 /// Shares are stored as parts of this.
-pub(super) const WHOLE: f64 = 1e6;
+pub(crate) const WHOLE: f64 = 1e6;
 /// A longer key is cut here, and gets a hash of the whole.
 const KEY_BYTES_MAX: usize = 56;
 /// Strings that begin with this many equal characters count as equal.
@@ -23,24 +23,24 @@ const DRIFT_MAX: f64 = 0.08;
 /// The values of one column.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Distribution {
-    pub(super) column: ColumnId,
+    pub(crate) column: ColumnId,
     /// With `collation`, it decides how the keys were made.
-    pub(super) kind: Kind,
-    pub(super) collation: u32,
+    pub(crate) kind: Kind,
+    pub(crate) collation: u32,
     /// The share of NULLs.
-    pub(super) nulls: u32,
+    pub(crate) nulls: u32,
     /// The number of distinct values besides NULL.
     pub(crate) distinct: u64,
     /// The frequent values with their shares, in ascending order.
-    pub(super) frequent: Vec<(Key, u32)>,
+    pub(crate) frequent: Vec<(Key, u32)>,
     /// The least of the other values, and then the upper ends of buckets with equally many rows.
-    pub(super) bounds: Vec<Key>,
+    pub(crate) bounds: Vec<Key>,
 }
 
 /// The sort key of a value that is not NULL. It is stored in hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-pub(crate) struct Key(pub(super) Vec<u8>);
+pub(crate) struct Key(pub(crate) Vec<u8>);
 
 /// One end of a range.
 #[derive(Clone)]
@@ -93,12 +93,12 @@ impl From<Key> for String {
 }
 
 impl Distribution {
-    pub(super) fn collation_id(collation: Collation) -> u32 {
+    pub(crate) fn collation_id(collation: Collation) -> u32 {
         u32::from(collation.id())
     }
 
     /// Returns whether its keys are those that values of a type have.
-    pub(super) fn describes(&self, ty: &Type) -> bool {
+    pub(crate) fn describes(&self, ty: &Type) -> bool {
         let is_alike = || {
             let old = Type::new(self.kind);
             let is_plain_string = |it: &Type| it.is_string() && !has_labels(it.kind);
@@ -140,7 +140,7 @@ impl Distribution {
         (within - below).max(if is_beyond { BEYOND_ENDS } else { one_value })
     }
 
-    pub(super) fn differs_from(&self, newer: &Distribution) -> bool {
+    pub(crate) fn differs_from(&self, newer: &Distribution) -> bool {
         let frequent = self.frequent.iter().chain(&newer.frequent).map(|(key, _)| key);
         let mut keys = frequent.chain(&self.bounds).chain(&newer.bounds);
         let drifts = |key: &Key| {
@@ -186,13 +186,13 @@ fn has_labels(kind: Kind) -> bool {
 }
 
 /// Returns the eight bytes after the first `skipped` as a number. Missing ones are zero.
-pub(super) fn leading(bytes: &[u8], skipped: usize) -> u64 {
+pub(crate) fn leading(bytes: &[u8], skipped: usize) -> u64 {
     let padded = bytes.iter().skip(skipped).copied().chain([0; 8]).take(8);
     padded.fold(0, |number, byte| (number << 8) | u64::from(byte))
 }
 
 /// FNV-1a, continued from an earlier hash. Stored keys depend on it.
-pub(super) fn hash(earlier: u64, bytes: &[u8]) -> u64 {
+pub(crate) fn hash(earlier: u64, bytes: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
     bytes.iter().fold(earlier ^ 0xcbf2_9ce4_8422_2325, step)
 }

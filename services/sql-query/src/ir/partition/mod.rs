@@ -3,108 +3,21 @@
 //! Partitions are not stored apart: a partitioned table has the same keys as any other. A row's
 //! partition is computed from its values whenever that matters, which is when it is written, when a
 //! statement names partitions, and when partitions are dropped or truncated.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `function` | checks and computes the expression of RANGE, LIST and HASH |
-//! | `hash` | has MySQL's arithmetic for HASH and KEY |
+//! `hash` has MySQL's arithmetic for HASH and KEY, and the binder makes the [`Partitioner`].
 
-mod function;
 mod hash;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use sql_types::{Context, Error, Kind, Result, SqlMode, Type, Value, key, store};
+use sql_types::{Context, Error, Result, SqlMode, Type, Value, convert, key, store};
 
-use crate::bind::row::generated_columns;
-use crate::expr::{Expr, slots_of};
-use crate::indexed::{differing_columns, outside_utc};
-use crate::schema::{Column, Table, same_name};
-
-pub use function::{check_bound, check_function, constant};
+use super::{Expr, Op, Slot};
+use crate::schema::partitioning::{Bound, Method, Partitioning};
+use crate::schema::{Column, Table};
 
 /// Sorts after the key of every value.
 const MAXVALUE_KEY: u8 = 0xFF;
-
-/// The PARTITION BY clause of a table.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Partitioning {
-    /// How a value chooses a partition.
-    pub method: Method,
-    /// Where that value comes from.
-    pub source: Source,
-    /// The partitions, of which there is at least one.
-    pub partitions: Vec<Partition>,
-    /// How much the statement has said about them.
-    pub listing: Listing,
-}
-
-/// How a value chooses a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Method {
-    /// RANGE or RANGE COLUMNS.
-    Range,
-    /// LIST or LIST COLUMNS.
-    List,
-    /// HASH of an expression, or KEY of columns.
-    Hash,
-    /// LINEAR HASH or LINEAR KEY.
-    LinearHash,
-}
-
-/// What decides the partition of a row.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Source {
-    /// The SQL text of an integer expression.
-    Expression(String),
-    /// The names of columns. `KEY ()` has none, and means those of the primary key.
-    Columns(Vec<String>),
-}
-
-/// How SHOW CREATE TABLE prints the partitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Listing {
-    /// Not at all, since there is only the default one.
-    Omitted,
-    /// As `PARTITIONS n`.
-    Counted,
-    /// One by one.
-    Named,
-}
-
-/// One partition.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Partition {
-    /// Its name, which is compared without regard to case.
-    pub name: String,
-    /// The one tuple of VALUES LESS THAN, or those of VALUES IN.
-    pub values: Vec<Vec<Bound>>,
-    /// The COMMENT option.
-    pub comment: String,
-}
-
-/// A value in the definition of a partition.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Bound {
-    /// A constant as it was written, before it is converted to its column's type.
-    Value(Value),
-    /// MAXVALUE.
-    Max,
-}
-
-impl Partitioning {
-    /// Returns the position of the partition with this name.
-    pub fn position(&self, name: &str) -> Option<usize> {
-        self.partitions.iter().position(|partition| same_name(&partition.name, name))
-    }
-
-    /// Returns whether every value has a partition, because it is hashed.
-    pub fn is_hashed(&self) -> bool {
-        matches!(self.method, Method::Hash | Method::LinearHash)
-    }
-}
 
 /// A table's partitioning with its expression bound, and the partitions that a statement names.
 pub struct Partitioner {
@@ -123,20 +36,15 @@ pub struct Partitioner {
 }
 
 impl Partitioner {
-    /// Returns `None` for a table without partitions, and MySQL's error for a wrong definition.
-    pub fn new(table: &Arc<Table>) -> Result<Option<Partitioner>> {
-        let Some(definition) = &table.partitioning else { return Ok(None) };
+    /// `columns` are those that `function` reads, or else those of COLUMNS or KEY.
+    pub(crate) fn of(
+        table: &Arc<Table>,
+        definition: &Partitioning,
+        function: Option<Expr>,
+        columns: Vec<usize>,
+    ) -> Result<Partitioner> {
         // A row's partition must not depend on the session.
         let cx = Context::new(0, 0);
-        let (function, columns) = match &definition.source {
-            Source::Expression(sql) => {
-                let function = function::bind(sql, table, &cx)?;
-                let columns = slots_of([&function]);
-                (Some(function), columns)
-            }
-            Source::Columns(names) => (None, columns(table, names, definition.is_hashed())?),
-        };
-        check_zone(table, &columns)?;
         let (table, method) = (table.clone(), definition.method);
         let (limits, members) = Default::default();
         let selected = vec![true; definition.partitions.len()];
@@ -145,29 +53,32 @@ impl Partitioner {
         for (at, partition) in definition.partitions.iter().enumerate() {
             partition.values.iter().try_for_each(|tuple| it.add(at, &partition.name, tuple))?;
         }
-        Ok(Some(it))
+        Ok(it)
     }
 
-    /// Returns a partitioner for only the named partitions of a table.
-    pub fn selecting(table: &Arc<Table>, names: &[impl AsRef<str>]) -> Result<Partitioner> {
-        let (Some(definition), Some(mut it)) = (&table.partitioning, Partitioner::new(table)?)
-        else {
-            return Err(Error::new(1747, "PARTITION () clause on non partitioned table"));
-        };
-        it.selected.fill(false);
+    /// Leaves out all but the named partitions.
+    pub(crate) fn select(
+        mut self,
+        definition: &Partitioning,
+        names: &[impl AsRef<str>],
+    ) -> Result<Partitioner> {
+        let table = &self.table;
+        self.selected.fill(false);
         for name in names.iter().map(AsRef::as_ref) {
             sql_types::work::spend(definition.partitions.len())?;
             let message = || format!("Unknown partition '{name}' in table '{}'", table.name.name);
-            it.selected[definition.position(name).ok_or_else(|| Error::new(1735, message()))?] =
-                true;
+            self.selected
+                [definition.position(name).ok_or_else(|| Error::new(1735, message()))?] = true;
         }
-        match it.unhashable_column() {
-            Some(Column { name, ty, .. }) if !it.selects_all() => Err(Error::unsupported(format!(
-                "naming partitions of a table that is partitioned by KEY on the {} column {name}; \
+        match self.unhashable_column() {
+            Some(Column { name, ty, .. }) if !self.selects_all() => {
+                Err(Error::unsupported(format!(
+                    "naming partitions of a table that is partitioned by KEY on the {} column {name}; \
                  use a WHERE clause instead",
-                ty.name()
-            ))),
-            _ => Ok(it),
+                    ty.name()
+                )))
+            }
+            _ => Ok(self),
         }
     }
 
@@ -241,7 +152,7 @@ impl Partitioner {
     fn compute(&self, values: &[Value]) -> Result<Option<Value>> {
         let Some(function) = &self.function else { return Ok(None) };
         let column = |slot| &values[self.columns.partition_point(|at| *at < slot)];
-        function::compute(function, &column, &self.cx).map(Some)
+        compute(function, &column, &self.cx).map(Some)
     }
 
     fn find(&self, values: &[Value]) -> Result<Option<usize>> {
@@ -328,48 +239,31 @@ impl Partitioner {
     }
 }
 
-/// Refuses a virtual column that would put a row into another partition for each time zone.
-fn check_zone(table: &Arc<Table>, columns: &[usize]) -> Result<()> {
-    if !columns.iter().any(|&at| table.columns[at].is_virtual()) {
-        return Ok(());
+pub(crate) fn compute<'v>(
+    expr: &Expr,
+    column: &dyn Fn(Slot) -> &'v Value,
+    cx: &Context,
+) -> Result<Value> {
+    let argument = |at: usize| compute(&expr.args[at], column, cx);
+    match &expr.op {
+        Op::Slot(slot) => Ok(column(*slot).clone()),
+        Op::Constant(value) => Ok(value.clone()),
+        Op::Call(_, function) if function.deterministic => {
+            function.call(&(0..expr.args.len()).map(argument).collect::<Result<Vec<_>>>()?, cx)
+        }
+        Op::Call(..) => Err(not_of_columns()),
+        Op::Convert => convert(argument(0)?, &expr.ty, cx),
+        Op::Retype => argument(0),
+        _ => Err(not_allowed()),
     }
-    let abroad = outside_utc();
-    let differing = differing_columns(&generated_columns(table, &abroad, true)?, &abroad);
-    let Some(&at) = columns.iter().find(|&at| differing.contains(at)) else { return Ok(()) };
-    Err(Error::unsupported(format!(
-        "partitioning by the virtual column {}, which may depend on the time zone; make it STORED",
-        table.columns[at].name
-    )))
 }
 
-/// Returns the positions of the columns of COLUMNS or KEY.
-fn columns(table: &Table, names: &[String], is_key: bool) -> Result<Vec<usize>> {
-    let missing =
-        || Error::new(1488, "Field in list of fields for partition function not found in table");
-    let positions = names.iter().map(|name| table.column_named(name).ok_or_else(missing));
-    let mut positions = positions.collect::<Result<Vec<usize>>>()?;
-    if names.is_empty() {
-        let is_whole = |it: &crate::schema::IndexPart| {
-            it.prefix.is_none() && !table.columns[table.position(it.column)].ty.nullable
-        };
-        let unique = || table.indexes.iter().find(|it| it.unique && it.parts.iter().all(is_whole));
-        let key = table.primary_key().or_else(unique).ok_or_else(missing)?;
-        positions.extend(key.parts.iter().map(|part| table.position(part.column)));
-    }
-    if is_key {
-        // MySQL hashes the columns in the table's order, however they are listed.
-        positions.sort_unstable();
-    }
-    for Column { name, ty, .. } in positions.iter().map(|&at| &table.columns[at]) {
-        let is_ordered = matches!(
-            ty.kind,
-            Kind::Char | Kind::VarChar | Kind::Date | Kind::DateTime | Kind::Time
-        );
-        if ty.is_blob() || ty.kind == Kind::Json {
-            return Err(Error::new(1502, "A BLOB field is not allowed in partition function"));
-        } else if !(is_key || is_ordered || ty.is_integer()) {
-            return Err(function::wrong_column_type(name));
-        }
-    }
-    Ok(positions)
+pub(crate) fn not_allowed() -> Error {
+    Error::new(1564, "This partition function is not allowed")
+}
+
+pub(crate) fn not_of_columns() -> Error {
+    let message = "Constant, random or timezone-dependent expressions in (sub)partitioning \
+                   function are not allowed";
+    Error::new(1486, message)
 }

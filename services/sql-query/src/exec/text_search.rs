@@ -9,14 +9,16 @@ use sql_store::{Direction, Isolation, KeyRange, View};
 use sql_types::work::{self, spend};
 use sql_types::{Result, Value};
 
-use super::document::Document;
-use super::query::{Evidence, Operand, Operator, Phrase, Query, WordId, sum};
-use super::{DOCUMENT, Match, POSTING, SearchMode, TextIndex, WORD_BYTES, WORD_WORK, syntax};
+use super::Run;
+use super::memory::Reservation;
 use crate::errors::store_error;
-use crate::exec::Run;
-use crate::exec::memory::Reservation;
-use crate::layout::{Decoder, index_prefix};
-use crate::schema::{IndexId, TableId};
+use crate::fulltext::document::Document;
+use crate::fulltext::query::{Evidence, Operand, Operator, Phrase, Query, WordId, sum};
+use crate::fulltext::{
+    DOCUMENT, Match, POSTING, SearchMode, TextIndex, WORD_BYTES, WORD_WORK, syntax,
+};
+use crate::layout::Decoder;
+use crate::schema::{IndexId, TableId, index_prefix};
 
 /// A table is counted up to this size. The statistics give the size of a larger one.
 const COUNTED_ROWS_MAX: usize = 1000;

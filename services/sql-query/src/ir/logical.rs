@@ -3,8 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Grouping, Keyed, Limit, Lock, Node, SortKey, WindowCalls};
-use crate::expr::{Expr, Op, Slot};
+use super::{Expr, Grouping, Keyed, Limit, Lock, Node, Op, Slot, SortKey, WindowCalls};
 use crate::layout::Layout;
 use crate::schema::{Statistics, Table};
 use crate::session::ResultColumn;

@@ -1,7 +1,9 @@
 //! The entry points: parse a statement, plan it, and run the plan.
 
-use std::collections::HashMap;
-use std::collections::{BTreeMap, BTreeSet};
+mod estimate;
+mod explain;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,22 +14,24 @@ use sql_types::work::spend;
 use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
 use crate::bind::{
-    Binder, Bindings, BoundCall, parameter_type, result_type, returned_form, sent_type, with_stack,
+    Binder, Bindings, BoundCall, parameter_type, result_type, returned_form, sent_type,
 };
+use crate::call::Call;
+use crate::dml::{bind_change, bind_insert};
 use crate::exec::{Cursor, Run};
-use crate::expr::Expr;
+use crate::ir::logical::{Block, Item};
+use crate::ir::{Expr, Limit, Lock, Node, Operator, Rows};
 use crate::narrow::{self, Inputs, Verdict};
-use crate::plan::logical::{Block, Item};
+use crate::plan::plan_block;
 use crate::plan::premises::Premises;
-use crate::plan::{Limit, Lock, Node, Operator, Rows, plan_block};
-use crate::programs::Enclosing;
 use crate::schema::{Table, TableId};
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
+use crate::settings::Enclosing;
+use crate::stack::with_stack;
 use crate::syntax::statement::{
     Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
 };
 use crate::write::{ChangePlan, InsertPlan, NewRows, OnDuplicate, TableWriter};
-use crate::{estimate, explain};
 
 const LARGE_ROW_BYTES: usize = 64 << 10;
 
@@ -88,24 +92,6 @@ pub struct Plan {
     premises: Premises,
     locks_for_update: bool,
     time_limit: Option<Duration>,
-}
-
-/// A call whose result depends on a setting of the session, or on the order of rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Call {
-    /// `/` or AVG, which use `div_precision_increment`.
-    Division,
-    /// WEEK without a mode or EXTRACT of a week, which use `default_week_format` in MySQL.
-    Week,
-    /// GROUP_CONCAT, which uses `group_concat_max_len` and the order of rows.
-    GroupConcat,
-    /// JSON_ARRAYAGG, which uses the order of rows.
-    JsonArrayAgg,
-    /// A value in an UPDATE of a join that reads what another assignment changes. MySQL gives it
-    /// the old or the new value, depending on the order in which it joins the tables.
-    AssignedValue,
-    /// A join condition that reads what an UPDATE of several tables changes.
-    AssignedCondition,
 }
 
 pub(crate) enum Action {
@@ -261,14 +247,15 @@ impl Statement {
         bindings.writes = self.changes_rows();
         let mut binder = Binder::new(Some(&mut *session), cx, bindings);
         Ok(match &self.0.body {
-            Body::Insert(insert) => Action::Insert(binder.insert(insert)?),
+            Body::Insert(insert) => Action::Insert(bind_insert(&mut binder, insert)?),
             Body::Change(change) => {
-                let plan = binder.change(change)?;
+                let plan = bind_change(&mut binder, change)?;
                 drop(binder);
-                match bindings.restart_for_copies(&plan) {
-                    true => {
-                        Action::Change(Binder::new(Some(session), cx, bindings).change(change)?)
-                    }
+                match bindings.restart_for_copies(plan.may_write_early()) {
+                    true => Action::Change(bind_change(
+                        &mut Binder::new(Some(session), cx, bindings),
+                        change,
+                    )?),
                     false => Action::Change(plan),
                 }
             }

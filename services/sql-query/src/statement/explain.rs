@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use sql_types::{Collation, Json, Kind, Type, Value};
 
-use crate::bind::with_stack;
-use crate::estimate::Counted;
+use super::Action;
+use super::estimate::Counted;
 use crate::exec::Measured;
-use crate::expr::{Expr, Op};
+use crate::ir::{Choice, Expr, Node, Op, Operator, Probe, Scan};
 use crate::layout::{PRIMARY, Part};
-use crate::plan::{Choice, Node, Operator, Probe, Scan, key_parts};
+use crate::plan::key_parts;
 use crate::session::ResultColumn;
-use crate::statement::Action;
+use crate::stack::with_stack;
 use crate::syntax::statement::Explain;
 use crate::write::NewRows;
 

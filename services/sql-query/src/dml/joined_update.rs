@@ -3,10 +3,10 @@
 //! MySQL may change the first table of a join while it still reads the others, which it changes
 //! afterwards. So an expression sees new values of the first table, and old ones of the others.
 
-use crate::expr::{Expr, Slot};
-use crate::plan::logical::{Joined, Member};
+use crate::call::Call;
+use crate::ir::logical::{Joined, Member};
+use crate::ir::{Expr, Slot};
 use crate::schema::Table;
-use crate::statement::Call;
 use crate::write::Assignment;
 
 /// A table that is updated, with the slot of its first column and its assignments.

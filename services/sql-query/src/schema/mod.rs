@@ -4,11 +4,15 @@
 //! So adding, dropping, renaming or moving a column changes only the definition. Expressions
 //! (defaults, generated columns, checks, views) are kept as SQL text that names columns.
 
+pub(crate) mod distribution;
+pub(crate) mod partitioning;
+mod statistics;
+
 use serde::{Deserialize, Serialize};
 use sql_types::{Error, Type, Value};
 
-use crate::partition::Partitioning;
-pub use crate::statistics::Statistics;
+use partitioning::Partitioning;
+pub use statistics::Statistics;
 
 /// Identifies the stored data of a table. TRUNCATE and a rebuild give the table a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -335,4 +339,15 @@ pub fn same_name(a: &str, b: &str) -> bool {
         return a.eq_ignore_ascii_case(b);
     }
     a.to_lowercase() == b.to_lowercase()
+}
+
+pub(crate) const TABLE_PREFIX_BYTES: usize = 9;
+
+pub(crate) const INDEX_PREFIX_BYTES: usize = 13;
+
+pub(crate) fn index_prefix(table: TableId, index: IndexId) -> [u8; INDEX_PREFIX_BYTES] {
+    let mut prefix = [b't'; INDEX_PREFIX_BYTES];
+    prefix[1..TABLE_PREFIX_BYTES].copy_from_slice(&table.0.to_be_bytes());
+    prefix[TABLE_PREFIX_BYTES..].copy_from_slice(&index.0.to_be_bytes());
+    prefix
 }

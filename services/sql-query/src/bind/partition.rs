@@ -1,12 +1,16 @@
-//! The expression of RANGE, LIST and HASH, and the constants that define partitions.
+//! Binds and checks the PARTITION BY clause of a table, and the constants that define partitions.
 
 use std::sync::Arc;
 
-use sql_types::{Context, Error, Kind, Result, SqlMode, Value, convert};
+use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
 
-use crate::bind::row::row_expression;
-use crate::expr::{Expr, Op, Slot};
-use crate::schema::Table;
+use super::call::dependent_call;
+use super::row::{generated_columns, row_expression};
+use crate::indexed::{differing_columns, outside_utc};
+use crate::ir::partition::{Partitioner, compute, not_allowed, not_of_columns};
+use crate::ir::{Expr, Op, Slot, slots_of};
+use crate::schema::partitioning::Source;
+use crate::schema::{Column, Table};
 use crate::syntax::statement::parse_expression;
 use crate::syntax::tree::{self as ast, Literal};
 
@@ -28,10 +32,35 @@ const OF_DATES: &[&str] = &[
 ];
 const OF_TIMES: &[&str] = &["hour", "microsecond", "minute", "second", "time_to_sec"];
 
+impl Partitioner {
+    /// Returns `None` for a table without partitions, and MySQL's error for a wrong definition.
+    pub fn new(table: &Arc<Table>) -> Result<Option<Partitioner>> {
+        let Some(definition) = &table.partitioning else { return Ok(None) };
+        let (function, columns) = match &definition.source {
+            Source::Expression(sql) => {
+                let function = bind(sql, table, &Context::new(0, 0))?;
+                let columns = slots_of([&function]);
+                (Some(function), columns)
+            }
+            Source::Columns(names) => (None, columns(table, names, definition.is_hashed())?),
+        };
+        check_zone(table, &columns)?;
+        Partitioner::of(table, definition, function, columns).map(Some)
+    }
+
+    /// Returns a partitioner for only the named partitions of a table.
+    pub fn selecting(table: &Arc<Table>, names: &[impl AsRef<str>]) -> Result<Partitioner> {
+        match (&table.partitioning, Partitioner::new(table)?) {
+            (Some(definition), Some(all)) => all.select(definition, names),
+            _ => Err(Error::new(1747, "PARTITION () clause on non partitioned table")),
+        }
+    }
+}
+
 /// Computes a constant in the definition of one of `table`'s partitions.
 pub fn constant(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Value> {
     let expr = row_expression(sql, table, cx)?;
-    if let Some(&at) = crate::expr::slots_of([&expr]).first() {
+    if let Some(&at) = slots_of([&expr]).first() {
         return Err(Error::unknown_column(&table.columns[at].name, "partition function"));
     }
     Ok(match compute(&expr, &|_| &Value::Null, cx)? {
@@ -81,7 +110,7 @@ fn has_part(expr: &ast::Expr, is_it: impl Fn(&ast::Expr) -> bool) -> bool {
     false
 }
 
-pub(super) fn bind(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
+fn bind(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
     let expr = row_expression(sql, table, cx)?;
     check(&expr, table)?;
     match expr.as_slot() {
@@ -92,26 +121,7 @@ pub(super) fn bind(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> 
     }
 }
 
-pub(super) fn compute<'v>(
-    expr: &Expr,
-    column: &dyn Fn(Slot) -> &'v Value,
-    cx: &Context,
-) -> Result<Value> {
-    let argument = |at: usize| compute(&expr.args[at], column, cx);
-    match &expr.op {
-        Op::Slot(slot) => Ok(column(*slot).clone()),
-        Op::Constant(value) => Ok(value.clone()),
-        Op::Call(_, function) if function.deterministic => {
-            function.call(&(0..expr.args.len()).map(argument).collect::<Result<Vec<_>>>()?, cx)
-        }
-        Op::Call(..) => Err(not_of_columns()),
-        Op::Convert => convert(argument(0)?, &expr.ty, cx),
-        Op::Retype => argument(0),
-        _ => Err(not_allowed()),
-    }
-}
-
-pub(super) fn wrong_column_type(name: &str) -> Error {
+fn wrong_column_type(name: &str) -> Error {
     Error::new(
         1659,
         format!("Field '{name}' is of a not allowed type for this type of partitioning"),
@@ -134,7 +144,7 @@ fn check(expr: &Expr, table: &Table) -> Result<()> {
         }
         _ if OF_DATES.contains(&name) => &[Kind::Date, Kind::DateTime],
         _ if OF_TIMES.contains(&name) => &[Kind::Time, Kind::DateTime],
-        "extract" if crate::bind::dependent_call(name, &expr.args).is_some() => &[],
+        "extract" if dependent_call(name, &expr.args).is_some() => &[],
         "extract" => &[Kind::Date, Kind::DateTime, Kind::Time],
         "unix_timestamp" => &[Kind::Timestamp],
         _ => return Err(not_allowed()),
@@ -143,12 +153,48 @@ fn check(expr: &Expr, table: &Table) -> Result<()> {
     if expr.reads(is_other) || !expr.reads(|_| true) { Err(not_of_columns()) } else { Ok(()) }
 }
 
-fn not_allowed() -> Error {
-    Error::new(1564, "This partition function is not allowed")
+/// Refuses a virtual column that would put a row into another partition for each time zone.
+fn check_zone(table: &Arc<Table>, columns: &[usize]) -> Result<()> {
+    if !columns.iter().any(|&at| table.columns[at].is_virtual()) {
+        return Ok(());
+    }
+    let abroad = outside_utc();
+    let differing = differing_columns(&generated_columns(table, &abroad, true)?, &abroad);
+    let Some(&at) = columns.iter().find(|&at| differing.contains(at)) else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "partitioning by the virtual column {}, which may depend on the time zone; make it STORED",
+        table.columns[at].name
+    )))
 }
 
-fn not_of_columns() -> Error {
-    let message = "Constant, random or timezone-dependent expressions in (sub)partitioning \
-                   function are not allowed";
-    Error::new(1486, message)
+/// Returns the positions of the columns of COLUMNS or KEY.
+fn columns(table: &Table, names: &[String], is_key: bool) -> Result<Vec<usize>> {
+    let missing =
+        || Error::new(1488, "Field in list of fields for partition function not found in table");
+    let positions = names.iter().map(|name| table.column_named(name).ok_or_else(missing));
+    let mut positions = positions.collect::<Result<Vec<usize>>>()?;
+    if names.is_empty() {
+        let is_whole = |it: &crate::schema::IndexPart| {
+            it.prefix.is_none() && !table.columns[table.position(it.column)].ty.nullable
+        };
+        let unique = || table.indexes.iter().find(|it| it.unique && it.parts.iter().all(is_whole));
+        let key = table.primary_key().or_else(unique).ok_or_else(missing)?;
+        positions.extend(key.parts.iter().map(|part| table.position(part.column)));
+    }
+    if is_key {
+        // MySQL hashes the columns in the table's order, however they are listed.
+        positions.sort_unstable();
+    }
+    for Column { name, ty, .. } in positions.iter().map(|&at| &table.columns[at]) {
+        let is_ordered = matches!(
+            ty.kind,
+            Kind::Char | Kind::VarChar | Kind::Date | Kind::DateTime | Kind::Time
+        );
+        if ty.is_blob() || ty.kind == Kind::Json {
+            return Err(Error::new(1502, "A BLOB field is not allowed in partition function"));
+        } else if !(is_key || is_ordered || ty.is_integer()) {
+            return Err(wrong_column_type(name));
+        }
+    }
+    Ok(positions)
 }

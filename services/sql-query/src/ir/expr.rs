@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use sql_types::work::report;
-use sql_types::{Charset, Comparator, Context, Function, Result, Type, Value, convert, recode};
+use sql_types::{Charset, Comparator, Function, Type, Value};
 
-use crate::bind::with_stack;
+use super::partition::Partitioner;
+use super::{Alternatives, Node, Rows};
 use crate::fulltext::Match;
-use crate::partition::Partitioner;
-use crate::plan::{Alternatives, Node, Rows};
 use crate::programs::StoredCall;
+use crate::stack::with_stack;
 
 const VISIT_WORK: usize = 5;
 
@@ -444,19 +444,4 @@ pub(crate) fn slots_of<'a>(exprs: impl IntoIterator<Item = &'a Expr>) -> Vec<Slo
         });
     }
     slots.into_iter().collect()
-}
-
-/// Converts a value, and keeps the bytes of a string. Bytes that are not UTF-8 stay a binary
-/// string, which is refused if it is stored as text.
-pub(crate) fn convert_keeping_bytes(
-    value: Value,
-    from: &Type,
-    to: &Type,
-    cx: &Context,
-) -> Result<Value> {
-    let value = if from.is_real() && to.is_string() { value.displayed(from, cx) } else { value };
-    match recode(value, from, to) {
-        Value::Binary(bytes) | Value::Bits(bytes) if to.is_text() => Ok(Value::string(bytes)),
-        value => convert(value, to, cx),
-    }
 }

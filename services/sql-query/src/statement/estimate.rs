@@ -8,7 +8,7 @@ use sql_types::Result;
 
 use crate::exec::rivals::survey;
 use crate::exec::{Cursor, Run};
-use crate::plan::{Node, Operator, Probe};
+use crate::ir::{Node, Operator, Probe};
 use crate::syntax::statement::Body;
 use crate::syntax::tree::{Factor, HintKind, Joins, QueryBody};
 
