@@ -16,7 +16,6 @@
 //! The crate knows neither sockets nor the stored catalog. It reaches both through [`Session`].
 
 mod bind;
-mod call;
 mod dml;
 mod errors;
 mod exec;
@@ -45,7 +44,6 @@ pub use bind::row::{
     unusual_form,
 };
 pub use bind::{BoundCall, expand_stored_view, expand_view, native_name, restate_view};
-pub use call::Call;
 pub use errors::store_error;
 pub use exec::{Spool, Spooled, serve_fragments};
 pub use indexed::has_offset;
@@ -59,5 +57,6 @@ pub use session::{
 pub use settings::{Enclosing, Settings, Switches};
 pub use stack::with_stack;
 pub use statement::{Plan, Statement, evaluate, parse};
+pub use syntax::Call;
 pub use values::variable_content;
 pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter};

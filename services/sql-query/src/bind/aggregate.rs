@@ -98,7 +98,7 @@ impl<'a> Binder<'a> {
             types.truncate(1);
         }
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
-        self.bindings.calls.extend(super::call::dependent_call(&name, &args));
+        self.bindings.usage.calls.extend(super::call::dependent_call(&name, &args));
         let mut args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
         // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
         if !distinct && call.over.is_none() {

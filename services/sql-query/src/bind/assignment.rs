@@ -65,12 +65,10 @@ pub(crate) fn stored_form(value: Expr, column: &Type) -> Expr {
 
 pub(crate) fn generated_column(table: &Table, at: usize) -> Error {
     let (column, table) = (&table.columns[at].name, &table.name.name);
-    Error::new(
-        3105,
-        format!(
-            "The value specified for generated column '{column}' in table '{table}' is not allowed."
-        ),
-    )
+    let message = format!(
+        "The value specified for generated column '{column}' in table '{table}' is not allowed."
+    );
+    Error::new(3105, message)
 }
 
 pub(crate) fn wrong_value_count(row: usize) -> Error {

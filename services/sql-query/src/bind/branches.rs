@@ -9,7 +9,7 @@
 
 use sql_types::{Cast, Coercibility, Context, DateReading, Function, Kind, Type};
 
-use super::date_readings::{is_null_if_of_date, marked};
+use super::date_readings::is_null_if_of_date;
 use super::readings::{Reading, reading};
 use crate::ir::{Expr, Op, PADDED};
 
@@ -130,11 +130,8 @@ fn written(value: Expr) -> Expr {
 /// A key of GROUP BY that a later clause reads from MySQL's temporary table, where it is converted.
 pub(super) fn as_kept(key: Expr) -> Expr {
     let is_date = key.ty.has_date() && (key.passes_dates() || key.is_extreme_date());
-    if !(is_date || key.chooses() && may_differ(&key.ty)) {
-        return key;
-    }
-    let ty = key.ty.clone();
-    Expr::new(Op::Retype, vec![key], ty)
+    let is_kept = is_date || key.chooses() && may_differ(&key.ty);
+    if is_kept { key.wrapped(Op::Retype) } else { key }
 }
 
 /// The reverse of [`as_kept`].
@@ -159,7 +156,7 @@ fn as_date(operand: Expr) -> Expr {
         None => return extreme_number(&operand).unwrap_or(operand),
     };
     let date = if is_null_if_of_date(&operand) {
-        marked(operand, DateReading::TextAsDate)
+        operand.wrapped(Op::ReadDate(DateReading::TextAsDate))
     } else {
         operand
     };

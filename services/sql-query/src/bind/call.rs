@@ -13,10 +13,9 @@ use super::operands::{field_operands, known_value, lenient_dates};
 use super::readings::cast_reading;
 use super::scope::Field;
 use super::variables::read_for_call;
-use crate::call::Call;
 use crate::ir::{Expr, Op};
 use crate::schema::ColumnDefault;
-use crate::syntax::tree as ast;
+use crate::syntax::{Call, tree as ast};
 
 /// Functions whose result may differ between two calls in one statement.
 const VOLATILE: [&str; 4] = ["rand", "uuid", "sysdate", "random_bytes"];
@@ -121,7 +120,7 @@ impl<'a> Binder<'a> {
             .map(|arg| Argument { ty: arg.ty.clone(), constant: known_value(name, arg, self.cx) });
         let function = Function::resolve(name, &arguments.collect::<Vec<_>>(), self.cx)?;
         let ty = function.ty.clone();
-        self.bindings.calls.extend(dependent_call(name, &args));
+        self.bindings.usage.calls.extend(dependent_call(name, &args));
         if let ("-", [operand]) = (name, &args[..])
             && let Some(number) = operand.as_constant().filter(|_| operand.ty.is_numeric())
         {

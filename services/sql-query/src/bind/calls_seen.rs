@@ -1,11 +1,11 @@
 //! Lists the calls that are bound, for a caller that must judge what a statement computes.
 
-use sql_types::{Argument, Context, Kind, Type, Value};
+use sql_types::{Argument, Kind, Type};
 
 use super::Binder;
 use super::charsets::is_rival;
 use super::operands::is_number;
-use crate::ir::{Expr, Op};
+use crate::ir::Expr;
 
 /// One use of a function, an operator or an aggregate, by its name in lower case.
 ///
@@ -52,7 +52,8 @@ impl Binder<'_> {
 
     pub(super) fn record<'e>(&mut self, name: &str, args: impl IntoIterator<Item = &'e Expr>) {
         let Some(seen) = &mut self.bindings.seen else { return };
-        let describe = |arg: &Expr| Argument { ty: arg.ty.clone(), constant: value(arg, self.cx) };
+        let value = |arg: &Expr| arg.computed(|call, _| !call.volatile, &self.cx.quiet());
+        let describe = |arg: &Expr| Argument { ty: arg.ty.clone(), constant: value(arg) };
         let arguments = args.into_iter().map(describe).collect();
         seen.push(BoundCall { name: name.to_owned(), arguments });
     }
@@ -61,16 +62,5 @@ impl Binder<'_> {
         if self.bindings.seen.is_some() {
             self.record(name, [value, &Expr::slot(0, to.clone())]);
         }
-    }
-}
-
-fn value(expr: &Expr, cx: &Context) -> Option<Value> {
-    match &expr.op {
-        Op::Constant(value) => Some(value.clone()),
-        Op::Call(_, function) if !expr.volatile => {
-            let values = expr.args.iter().map(|arg| value(arg, cx));
-            function.call(&values.collect::<Option<Vec<_>>>()?, &cx.quiet()).ok()
-        }
-        _ => None,
     }
 }

@@ -7,6 +7,8 @@ use sql_types::{Charset, Coercibility, Result, Type, recode};
 
 use crate::ir::{Expr, Op};
 
+const COPYING: &str = "concat concat_ws elt export_set insert lpad make_set replace rpad";
+
 /// Returns whether such text and binary strings are both among the operands.
 pub(super) fn are_mixed<'e>(operands: impl Iterator<Item = &'e Expr> + Clone) -> bool {
     operands.clone().any(|operand| is_in(operand, Charset::Binary))
@@ -67,24 +69,12 @@ pub(super) fn is_rival(other: &Type, first: &Type) -> bool {
 
 /// Makes a call fail if it would copy bytes that are not UTF-8 into its `result` of text.
 pub(super) fn require_text(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {
-    const COPYING: [&str; 9] = [
-        "concat",
-        "concat_ws",
-        "elt",
-        "export_set",
-        "insert",
-        "lpad",
-        "make_set",
-        "replace",
-        "rpad",
-    ];
-    if !result.is_text() || !COPYING.contains(&name) {
+    if !result.is_text() || !COPYING.split(' ').any(|it| it == name) {
         return args;
     }
     let check = |arg: Expr| {
-        let ty = arg.ty.clone();
         let is_unchecked = is_in(&arg, Charset::Binary) && !matches!(arg.op, Op::ValidText);
-        if is_unchecked { Expr::new(Op::ValidText, vec![arg], ty) } else { arg }
+        if is_unchecked { arg.wrapped(Op::ValidText) } else { arg }
     };
     args.into_iter().map(check).collect()
 }

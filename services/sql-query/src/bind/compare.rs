@@ -13,8 +13,10 @@ use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
 use super::readings::Reading;
 use super::wide::list_comparator;
-use crate::ir::logical::{Block, Item, SourceKind};
-use crate::ir::{Alternatives, CacheId, Comparison, Expr, InList, Joinable, Limit, Membership, Op};
+use crate::ir::{
+    Alternatives, Block, CacheId, Comparison, Expr, InList, Item, Joinable, Limit, Membership, Op,
+    SourceKind,
+};
 use crate::syntax::{too_deep, tree as ast};
 
 /// A longer list of constants is searched through a hash table.
@@ -126,7 +128,7 @@ impl<'a> Binder<'a> {
         let joinable = Joinable::of(&block, true).filter(|_| self.may_rewrite(&dependencies));
         let joinable_in_write = Joinable::in_write(&block, true);
         let alternatives = Alternatives { joinable, joinable_in_write, ..Alternatives::default() };
-        let subquery = self.plan_with(first_row_of(block), alternatives, dependencies);
+        let subquery = self.plan_subquery(first_row_of(block), alternatives, dependencies);
         Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null())
     }
 
@@ -182,7 +184,7 @@ impl<'a> Binder<'a> {
             } else if comparison == Comparison::Equal && block.is_in_write {
                 alternatives.joinable_in_write = Joinable::in_write(&block, false);
             }
-            let subquery = self.plan_with(block, alternatives, dependencies);
+            let subquery = self.plan_subquery(block, alternatives, dependencies);
             let ty = Type::boolean().with_nullable(nullable);
             Expr::new(Op::Any(subquery, comparison, comparators), left, ty)
         };

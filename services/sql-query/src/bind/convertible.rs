@@ -58,7 +58,7 @@ impl Binder<'_> {
         let Some(charset) = deciding.and_then(common_charset) else { return Ok(args) };
         let is_utf8 = matches!(charset, Charset::Utf8mb3 | Charset::Utf8mb4);
         let check = |arg: Expr| match is_utf8 && !MATCHING.contains(&name) && may_be_invalid(&arg) {
-            true => Ok(checked(Op::ValidText, arg)),
+            true => Ok(arg.wrapped(Op::ValidText)),
             false => within(charset, arg, code),
         };
         args.into_iter().map(check).collect()
@@ -137,8 +137,8 @@ fn within(charset: Charset, operand: Expr, code: u16) -> Result<Expr> {
     }
     match &operand.op {
         Op::Constant(value) => check_charset(value, charset, code, &Context::default())?,
-        Op::Parameter(_) => return Ok(checked(Op::ValidIn(charset, 3988), operand)),
-        _ => return Ok(checked(Op::ValidIn(charset, code), operand)),
+        Op::Parameter(_) => return Ok(operand.wrapped(Op::ValidIn(charset, 3988))),
+        _ => return Ok(operand.wrapped(Op::ValidIn(charset, code))),
     }
     Ok(operand)
 }
@@ -150,11 +150,6 @@ fn mix_code(count: usize) -> u16 {
         3 => 1270,
         _ => 1271,
     }
-}
-
-fn checked(check: Op, operand: Expr) -> Expr {
-    let ty = operand.ty.clone();
-    Expr::new(check, vec![operand], ty)
 }
 
 fn may_be_invalid(operand: &Expr) -> bool {

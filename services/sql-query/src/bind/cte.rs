@@ -13,8 +13,9 @@ use super::query::{Filled, common_types, different_widths, tail_of};
 use super::scope::{Clause, Scope, Scopes};
 use super::select::Tail;
 use super::table::rename;
-use crate::ir::logical::{Block, Item, Joined};
-use crate::ir::{CacheId, Expr, Node, Op, Operator, Recursive, Rows, Subquery};
+use crate::ir::{
+    Alternatives, Block, CacheId, Expr, Item, Joined, Node, Op, Operator, Recursive, Rows, Subquery,
+};
 use crate::plan::append;
 use crate::session::ResultColumn;
 use crate::syntax::tree::{self as ast, SetOperator};
@@ -89,7 +90,8 @@ impl<'a> Binder<'a> {
             if is_private || super::table::is_mergeable(&block, &dependencies) {
                 return self.derived(block, dependencies, alias, "").map(Some);
             }
-            self.ctes.0[at].state = State::Shared(self.plan_subquery(block, dependencies));
+            self.ctes.0[at].state =
+                State::Shared(self.plan_subquery(block, Alternatives::default(), dependencies));
         }
         let (alias, first) = (alias.to_owned(), self.bindings.slots.count());
         let directly = self.scopes.0.len() == self.ctes.0[at].depth + 1;
@@ -105,13 +107,11 @@ impl<'a> Binder<'a> {
                 (operator, columns.clone(), Vec::new(), false)
             }
             State::Recursing { .. } => {
-                return Err(Error::new(
-                    3577,
-                    format!(
-                        "In recursive query block of Recursive Common Table Expression '{name}', \
+                let message = format!(
+                    "In recursive query block of Recursive Common Table Expression '{name}', \
                          the recursive table must be referenced only once, and not in any subquery"
-                    ),
-                ));
+                );
+                return Err(Error::new(3577, message));
             }
             State::Unbound | State::Anchoring => {
                 let has_union = !self.ctes.0[at].definition.query.body.operands().is_empty();

@@ -71,7 +71,7 @@ pub(super) fn dates_for_call(name: &str, mut args: Vec<Expr>) -> Vec<Expr> {
         && args.iter().any(|it| it.ty.has_date());
     let mark = |arg: Expr| match reading {
         _ if is_null_if_of_date(&arg) && Function::is_about_dates(name) => {
-            marked(arg, DateReading::TextAsNumber)
+            arg.wrapped(Op::ReadDate(DateReading::TextAsNumber))
         }
         Some(reading) if arg.ty.has_date() || is_beside_date => {
             read_date(arg, reading, Function::is_about_dates(name))
@@ -85,7 +85,7 @@ pub(super) fn dates_for_call(name: &str, mut args: Vec<Expr>) -> Vec<Expr> {
 pub(super) fn date_for_cast(value: Expr, to: &Type) -> Expr {
     match () {
         () if is_null_if_of_date(&value) && to.is_temporal() => {
-            marked(value, DateReading::TextAsNumber)
+            value.wrapped(Op::ReadDate(DateReading::TextAsNumber))
         }
         () if !value.ty.has_date() => value,
         () if to.has_date() || to.kind == Kind::Json => {
@@ -156,10 +156,4 @@ fn may_change(value: &Expr, reading: DateReading) -> bool {
         DateReading::Allowed => value.ty.kind == Kind::Timestamp,
         _ => reading == DateReading::Calendar,
     }
-}
-
-/// Marks the text that NULLIF makes of a date.
-pub(super) fn marked(value: Expr, reading: DateReading) -> Expr {
-    let ty = value.ty.clone();
-    Expr::new(Op::ReadDate(reading), vec![value], ty)
 }

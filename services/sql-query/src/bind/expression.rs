@@ -7,7 +7,7 @@ use sql_types::{Collation, Error, Kind, Result, Type};
 
 use super::Binder;
 use super::branches::{as_text, for_condition};
-use crate::ir::{CacheId, Expr, Op, Subquery, is_changing_number};
+use crate::ir::{Alternatives, CacheId, Expr, Op, Subquery, is_changing_number};
 use crate::stack::with_stack;
 use crate::syntax::tree::{self as ast, Factor, QueryBody};
 use crate::syntax::{DEPTH_MAX, too_deep};
@@ -111,7 +111,7 @@ impl<'a> Binder<'a> {
     pub(super) fn subquery(&mut self, query: &'a ast::Query) -> Result<Arc<Subquery>> {
         self.privileges.session("a subquery")?;
         let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
-        Ok(self.plan_subquery(block, dependencies))
+        Ok(self.plan_subquery(block, Alternatives::default(), dependencies))
     }
 
     fn case(&mut self, case: &'a ast::Case) -> Result<Expr> {
@@ -128,6 +128,42 @@ impl<'a> Binder<'a> {
         }
         args.push(otherwise.map_or(Ok(Expr::null()), |result| self.expression(result))?);
         self.conditional(args, "case")
+    }
+
+    /// Makes a CASE from pairs of a condition and a result, followed by the ELSE.
+    pub(super) fn conditional(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
+        let last = args.len() - 1;
+        let is_result = |at: usize| at % 2 == 1 || at == last;
+        self.infer_unset(args.iter_mut().enumerate().filter(|it| is_result(it.0)).map(|it| it.1));
+        let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
+        self.record("case", results.clone().map(|(_, result)| result));
+        let types: Vec<Type> = results.map(|(_, result)| result.ty.clone()).collect();
+        let ty = Type::unify(&types, name)?.with_nullable(types.iter().any(|ty| ty.nullable));
+        let args = args.into_iter().enumerate();
+        let convert = |arg: Expr| {
+            // As in MySQL, a decimal result keeps the scale of the chosen branch.
+            if ty.kind == Kind::Decimal && (arg.varies_in_scale() || is_changing_number(&arg)) {
+                return arg.read_as(&ty);
+            }
+            let scale = if ty.kind == Kind::Decimal { arg.ty.scale } else { ty.scale };
+            shown(arg, &ty).converted(&Type { scale: scale.min(ty.scale), ..ty.clone() })
+        };
+        let args = args.map(|(at, arg)| match arg.ty.kind {
+            _ if is_result(at) => self.alternative(arg, &ty, types.len()).map(convert),
+            // Unlike other conditions, these read a JSON value as a number.
+            Kind::Json => Ok(arg.converted(&Type::double())),
+            _ => Ok(for_condition(arg)),
+        });
+        Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
+    }
+
+    pub(super) fn coalesce(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
+        self.infer_unset(&mut args);
+        self.record("case", &args);
+        let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
+        let ty = Type::unify(&types, name)?.with_nullable(types.iter().all(|ty| ty.nullable));
+        let convert = |arg| Ok(shown(self.alternative(arg, &ty, types.len())?, &ty).converted(&ty));
+        Ok(Expr::new(Op::Coalesce, args.into_iter().map(convert).collect::<Result<_>>()?, ty))
     }
 }
 
@@ -181,44 +217,6 @@ fn once(expr: Expr) -> (Expr, Expr) {
     let (id, ty) = (CacheId::new(), expr.ty.clone());
     let kept = Expr::with_volatility(Op::Kept(id), Vec::new(), ty.clone(), expr.volatile);
     (Expr::new(Op::Keep(id), vec![expr], ty), kept)
-}
-
-impl Binder<'_> {
-    /// Makes a CASE from pairs of a condition and a result, followed by the ELSE.
-    pub(super) fn conditional(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
-        let last = args.len() - 1;
-        let is_result = |at: usize| at % 2 == 1 || at == last;
-        self.infer_unset(args.iter_mut().enumerate().filter(|it| is_result(it.0)).map(|it| it.1));
-        let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
-        self.record("case", results.clone().map(|(_, result)| result));
-        let types: Vec<Type> = results.map(|(_, result)| result.ty.clone()).collect();
-        let ty = Type::unify(&types, name)?.with_nullable(types.iter().any(|ty| ty.nullable));
-        let args = args.into_iter().enumerate();
-        let convert = |arg: Expr| {
-            // As in MySQL, a decimal result keeps the scale of the chosen branch.
-            if ty.kind == Kind::Decimal && (arg.varies_in_scale() || is_changing_number(&arg)) {
-                return arg.read_as(&ty);
-            }
-            let scale = if ty.kind == Kind::Decimal { arg.ty.scale } else { ty.scale };
-            shown(arg, &ty).converted(&Type { scale: scale.min(ty.scale), ..ty.clone() })
-        };
-        let args = args.map(|(at, arg)| match arg.ty.kind {
-            _ if is_result(at) => self.alternative(arg, &ty, types.len()).map(convert),
-            // Unlike other conditions, these read a JSON value as a number.
-            Kind::Json => Ok(arg.converted(&Type::double())),
-            _ => Ok(for_condition(arg)),
-        });
-        Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
-    }
-
-    pub(super) fn coalesce(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
-        self.infer_unset(&mut args);
-        self.record("case", &args);
-        let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
-        let ty = Type::unify(&types, name)?.with_nullable(types.iter().all(|ty| ty.nullable));
-        let convert = |arg| Ok(shown(self.alternative(arg, &ty, types.len())?, &ty).converted(&ty));
-        Ok(Expr::new(Op::Coalesce, args.into_iter().map(convert).collect::<Result<_>>()?, ty))
-    }
 }
 
 /// Prepares one of the values that have the common type `to`.

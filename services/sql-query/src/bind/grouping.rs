@@ -7,8 +7,7 @@ use sql_types::{Error, Result, SqlMode, Type};
 
 use super::Binder;
 use super::scope::Field;
-use crate::ir::logical::{Block, Joined, Member};
-use crate::ir::{Edge, Expr, Op, Slot, slots_of};
+use crate::ir::{Block, Edge, Expr, Joined, Member, Op, Slot, slots_of};
 
 impl Binder<'_> {
     pub(super) fn complete_grouping(
@@ -127,22 +126,18 @@ fn check_groups(block: &Block, rollup: bool, fields: &[Field]) -> Result<()> {
             let column = describe(slot, fields);
             let mode = "this is incompatible with sql_mode=only_full_group_by";
             return Err(if grouping.keys.is_empty() {
-                Error::new(
-                    1140,
-                    format!(
-                        "In aggregated query without GROUP BY, expression #{number} of {clause} \
+                let message = format!(
+                    "In aggregated query without GROUP BY, expression #{number} of {clause} \
                      contains nonaggregated column '{column}'; {mode}"
-                    ),
-                )
+                );
+                Error::new(1140, message)
             } else {
-                Error::new(
-                    1055,
-                    format!(
-                        "Expression #{number} of {clause} is not in GROUP BY clause and contains \
+                let message = format!(
+                    "Expression #{number} of {clause} is not in GROUP BY clause and contains \
                      nonaggregated column '{column}' which is not functionally dependent on \
                      columns in GROUP BY clause; {mode}"
-                    ),
-                )
+                );
+                Error::new(1055, message)
             });
         }
     }

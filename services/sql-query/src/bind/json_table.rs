@@ -6,8 +6,7 @@ use sql_types::{
 
 use super::Binder;
 use super::query::Filled;
-use crate::ir::logical::{Item, Joined};
-use crate::ir::{Expr, JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
+use crate::ir::{Expr, Item, Joined, JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
 use crate::stack::with_stack;
 use crate::syntax::tree::{self as ast, Fallback};
 use crate::values::literal_value;

@@ -104,7 +104,8 @@ impl<'a> Binder<'a> {
         if ty.is_string() {
             ty.coercibility = Coercibility::System;
         }
-        if self.bindings.calls_functions && scope != VariableScope::Global && !value.is_null() {
+        if self.bindings.usage.calls_functions && scope != VariableScope::Global && !value.is_null()
+        {
             return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
         }
         Ok(Expr::constant(value, ty))

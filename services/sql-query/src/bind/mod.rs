@@ -23,7 +23,6 @@ mod json_table;
 mod late;
 mod literal;
 mod operands;
-mod optional_filters;
 pub(crate) mod partition;
 pub(crate) mod privileges;
 mod programs;
@@ -44,16 +43,14 @@ use std::sync::Arc;
 
 use sql_types::{Collation, Context, Error, Result, Type};
 
-use crate::call::Call;
-use crate::ir::logical::Block;
 use crate::ir::partition::Partitioner;
-use crate::ir::{Alternatives, CacheId, Expr, Lock, Slot, Subquery, ViewCheck};
+use crate::ir::{Alternatives, Block, CacheId, Expr, Lock, Slot, Subquery, ViewCheck};
 use crate::plan::{Slots, plan_block};
 use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
 use crate::stack::with_stack;
 use crate::syntax::rewrite::Edits;
-use crate::syntax::{too_deep, tree};
+use crate::syntax::{Call, too_deep, tree};
 use cte::Ctes;
 use privileges::NamedInView;
 use privileges::Privileges;
@@ -65,6 +62,7 @@ pub use calls_seen::BoundCall;
 pub(crate) use literal::parameter_type;
 pub use programs::native_name;
 pub(crate) use programs::{result_type, returned_form};
+pub(crate) use query::different_widths;
 pub(crate) use scope::Clause;
 pub(crate) use variables::sent_type;
 pub use view::{expand_stored_view, expand_view, restate_view};
@@ -80,24 +78,15 @@ const QUERY_WORK: usize = 2000;
 pub(crate) struct Bindings {
     pub slots: Slots,
     pub parameters: Vec<Type>,
-    /// The stored tables, each with whether it is written.
-    pub tables: Vec<(Arc<Table>, bool)>,
-    /// Those of them that the statement or one of its views names, unlike those of foreign keys.
-    pub named: BTreeMap<TableId, bool>,
+    pub usage: Usage,
     /// Whether the statement is an INSERT, a REPLACE, an UPDATE or a DELETE.
     pub writes: bool,
-    pub calls_functions: bool,
-    pub has_triggers: bool,
     /// Whether the plan depends on the values or types of variables.
     pub reads_variables: bool,
-    /// The calls in the statement and its views whose results the rows alone do not decide.
-    pub calls: BTreeSet<Call>,
     /// All calls so far, if they are wanted.
     pub seen: Option<Vec<BoundCall>>,
     /// Whether user variables may change while the statement runs.
     pub assigns: bool,
-    /// Whether FOR UPDATE applies to a table that is not temporary.
-    pub locks_for_update: bool,
     /// The lock on tables that have no locking clause.
     pub default_lock: Option<Lock>,
     /// Each use of a stored table so far, in order.
@@ -125,6 +114,21 @@ pub(crate) struct Bindings {
     query_depth: usize,
 }
 
+/// What a statement uses. Its plan keeps this.
+#[derive(Default)]
+pub(crate) struct Usage {
+    /// The stored tables, each with whether it is written.
+    pub tables: Vec<(Arc<Table>, bool)>,
+    /// Those of them that the statement or one of its views names, unlike those of foreign keys.
+    pub named: BTreeMap<TableId, bool>,
+    pub calls_functions: bool,
+    pub has_triggers: bool,
+    /// The calls in the statement and its views whose results the rows alone do not decide.
+    pub calls: BTreeSet<Call>,
+    /// Whether FOR UPDATE applies to a table that is not temporary.
+    pub locks_for_update: bool,
+}
+
 impl Bindings {
     pub fn new(parameters: Vec<Type>, assigns: bool) -> Bindings {
         Bindings { parameters, assigns, ..Bindings::default() }
@@ -148,9 +152,9 @@ impl Bindings {
 
     pub fn add_table(&mut self, table: &Arc<Table>, written: bool) {
         self.uses.push(table.id);
-        match self.tables.iter_mut().find(|(known, _)| known.id == table.id) {
+        match self.usage.tables.iter_mut().find(|(known, _)| known.id == table.id) {
             Some((_, known)) => *known |= written,
-            None => self.tables.push((table.clone(), written)),
+            None => self.usage.tables.push((table.clone(), written)),
         }
     }
 }
@@ -280,11 +284,7 @@ impl<'a> Binder<'a> {
         bound
     }
 
-    fn plan_subquery(&mut self, block: Block, dependencies: Dependencies) -> Arc<Subquery> {
-        self.plan_with(block, Alternatives::default(), dependencies)
-    }
-
-    fn plan_with(
+    fn plan_subquery(
         &mut self,
         block: Block,
         mut alternatives: Alternatives,
@@ -303,6 +303,6 @@ impl<'a> Binder<'a> {
     /// Returns whether it cannot matter when, or how often, a subquery reads its tables. A write or
     /// its triggers may change them.
     fn may_rewrite(&self, subquery: &Dependencies) -> bool {
-        !subquery.volatile && !self.bindings.calls_functions && !self.bindings.writes
+        !subquery.volatile && !self.bindings.usage.calls_functions && !self.bindings.writes
     }
 }

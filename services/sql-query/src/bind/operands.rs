@@ -348,12 +348,5 @@ pub(super) fn known_value(name: &str, arg: &Expr, cx: &Context) -> Option<Value>
 
 /// Computes an expression that consists of literals and deterministic functions.
 fn folded(expr: &Expr, cx: &Context) -> Option<Value> {
-    match &expr.op {
-        Op::Constant(value) => Some(value.clone()),
-        Op::Call(_, function) if function.deterministic => {
-            let values = expr.args.iter().map(|arg| folded(arg, cx));
-            function.call(&values.collect::<Option<Vec<_>>>()?, &cx.quiet()).ok()
-        }
-        _ => None,
-    }
+    expr.computed(|_, function| function.deterministic, &cx.quiet())
 }

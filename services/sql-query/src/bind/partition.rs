@@ -122,10 +122,8 @@ fn bind(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
 }
 
 fn wrong_column_type(name: &str) -> Error {
-    Error::new(
-        1659,
-        format!("Field '{name}' is of a not allowed type for this type of partitioning"),
-    )
+    let message = format!("Field '{name}' is of a not allowed type for this type of partitioning");
+    Error::new(1659, message)
 }
 
 /// Allows the functions that MySQL does, on the kinds of columns for which no setting matters.

@@ -3,8 +3,7 @@
 use super::Binder;
 use super::assignment::stored_form;
 use super::select::undeclared;
-use crate::ir::logical::Block;
-use crate::ir::{Expr, Op};
+use crate::ir::{Block, Expr, Op};
 use crate::programs::StoredCall;
 use crate::schema::TableName;
 use crate::session::Privilege;
@@ -77,7 +76,7 @@ impl Binder<'_> {
         self.bindings.volatile_count += usize::from(volatile);
         self.bindings.volatile_stored_count += usize::from(volatile);
         self.bindings.stored_count += 1;
-        self.bindings.calls_functions = true;
+        self.bindings.usage.calls_functions = true;
         let (invoker, authors) = (self.privileges.definer.clone(), self.privileges.authors.clone());
         let call = StoredCall { program: function.program, invoker, authors };
         Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))

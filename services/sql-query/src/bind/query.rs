@@ -6,8 +6,9 @@ use super::scope::{Clause, Field, Scope, names};
 use super::select::Tail;
 use super::table::as_column;
 use super::{Binder, Bindings};
-use crate::ir::logical::{Block, Branch, Item, Joined, SetOperation, Source, SourceKind};
-use crate::ir::{Expr, Node, Operator, Rows, Slot};
+use crate::ir::{
+    Block, Branch, Expr, Item, Joined, Node, Operator, Rows, SetOperation, Slot, Source, SourceKind,
+};
 use crate::plan::plan_block;
 use crate::syntax::rewrite::Edit;
 use crate::syntax::too_deep;
@@ -48,10 +49,9 @@ impl<'a> Binder<'a> {
             binder.ctes.declare(query.with.as_ref(), &binder.scopes)?;
             let (mut block, fields) = binder.body(&query.body, tail)?;
             binder.ctes.0.truncate(known);
-            let Bindings { volatile_count, calls_functions, assigns, writes, .. } =
-                *binder.bindings;
+            let Bindings { volatile_count, assigns, writes, ref usage, .. } = *binder.bindings;
             block.is_deterministic =
-                volatile_count == volatile_before && !calls_functions && !assigns;
+                volatile_count == volatile_before && !usage.calls_functions && !assigns;
             block.is_in_write = writes;
             Ok((block, fields))
         })
@@ -272,7 +272,7 @@ pub(super) fn tail_of(query: &ast::Query) -> Tail<'_> {
     Tail { order: &query.order, limit: query.limit.as_ref(), locks: &query.locks }
 }
 
-pub(super) fn different_widths() -> Error {
+pub(crate) fn different_widths() -> Error {
     Error::new(1222, "The used SELECT statements have a different number of columns")
 }
 

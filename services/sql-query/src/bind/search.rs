@@ -5,10 +5,9 @@ use std::sync::Arc;
 use sql_types::{Error, Result, Type};
 
 use super::Binder;
-use crate::fulltext::{Match, SearchMode, TextIndex};
-use crate::ir::logical::{Item, Joined, SourceKind};
+use crate::fulltext::{Match, TextIndex};
 use crate::ir::partition::Partitioner;
-use crate::ir::{Expr, Op, Slot};
+use crate::ir::{Expr, Item, Joined, Op, Slot, SourceKind};
 use crate::schema::{IndexState, Table};
 use crate::syntax::tree as ast;
 
@@ -35,14 +34,9 @@ impl<'a> Binder<'a> {
         let missing = || Error::new(1191, "Can't find FULLTEXT index matching the column list");
         let (index, mut args) = found.ok_or_else(missing)?;
         args.insert(0, query);
-        let mode = match search.mode {
-            ast::SearchMode::NaturalLanguage => SearchMode::Natural,
-            ast::SearchMode::Boolean => SearchMode::Boolean,
-            ast::SearchMode::QueryExpansion => SearchMode::Expansion,
-        };
         let table_rows =
             self.privileges.session("MATCH")?.statistics(&table).map_or(0, |known| known.rows);
-        let search = Match { index: Arc::new(index), mode, table, table_rows };
+        let search = Match { index: Arc::new(index), mode: search.mode, table, table_rows };
         Ok(Expr::new(Op::Match(Arc::new(search)), args, Type::double()))
     }
 

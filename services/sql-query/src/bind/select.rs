@@ -6,8 +6,9 @@ use super::Binder;
 use super::branches::for_condition;
 use super::expression::column_path;
 use super::scope::{Clause, Field, Scope, names};
-use crate::ir::logical::{Block, Item, Joined, SourceKind};
-use crate::ir::{Expr, Grouping, Limit, Lock, OnConflict, Op, SortKey, Strength};
+use crate::ir::{
+    Block, Expr, Grouping, Item, Joined, Limit, Lock, OnConflict, Op, SortKey, SourceKind, Strength,
+};
 use crate::syntax::rewrite::Edit;
 use crate::syntax::tree::{self as ast, ItemName, Literal, OrderKey, SelectItem, Span, Waiting};
 
@@ -256,7 +257,7 @@ impl<'a> Binder<'a> {
                             source.slots.start,
                         )?;
                     }
-                    self.bindings.locks_for_update |=
+                    self.bindings.usage.locks_for_update |=
                         strength == Strength::Exclusive && !table.layout.table.temporary;
                 }
                 // MySQL merges more views than we do, and locks the rows of those that it does.

@@ -7,8 +7,7 @@ use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::scope::Field;
 use super::{Binder, Dependencies};
-use crate::ir::logical::{Block, Item, Joined, Source, SourceKind, Stored};
-use crate::ir::{Expr, Slot};
+use crate::ir::{Block, Expr, Item, Joined, Slot, Source, SourceKind, Stored};
 use crate::layout::Layout;
 use crate::schema::{IndexState, Table, TableId, same_name};
 use crate::session::Relation;
@@ -101,7 +100,7 @@ impl<'a> Binder<'a> {
     ) -> Result<Joined> {
         self.targets.check_read(&table, alias)?;
         self.bindings.add_table(&table, false);
-        self.bindings.named.entry(table.id).or_default();
+        self.bindings.usage.named.entry(table.id).or_default();
         let slots = self.bindings.slots.allocate(table.columns.len() + 1);
         self.scopes.add_fields(table_fields(&table, alias, slots.start))?;
         let layout = Arc::new(Layout::new(table.clone()));

@@ -3,10 +3,9 @@
 //! MySQL may change the first table of a join while it still reads the others, which it changes
 //! afterwards. So an expression sees new values of the first table, and old ones of the others.
 
-use crate::call::Call;
-use crate::ir::logical::{Joined, Member};
-use crate::ir::{Expr, Slot};
+use crate::ir::{Expr, Joined, Member, Slot};
 use crate::schema::Table;
+use crate::syntax::Call;
 use crate::write::Assignment;
 
 /// A table that is updated, with the slot of its first column and its assignments.

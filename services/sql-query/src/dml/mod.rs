@@ -16,8 +16,9 @@ use crate::bind::scope::{Clause, Field, Scope, names};
 use crate::bind::select::Tail;
 use crate::bind::table::{rename, table_fields};
 use crate::bind::{Binder, Bindings, returned_form};
-use crate::ir::logical::{Block, Item, Joined, SourceKind};
-use crate::ir::{Expr, Lock, OnConflict, Slot, Strength, ViewCheck, slots_of};
+use crate::ir::{
+    Block, Expr, Item, Joined, Lock, OnConflict, Slot, SourceKind, Strength, ViewCheck, slots_of,
+};
 use crate::plan::{choose_sides, plan_block};
 use crate::schema::Table;
 use crate::session::Privilege;
@@ -60,16 +61,11 @@ pub(crate) fn bind_insert<'a>(binder: &mut Binder<'a>, insert: &'a Insert) -> Re
     let existing = target.slots.start..binder.bindings.slots.count();
     binder.bindings.slots.allocate(existing.len());
 
-    for privilege in needed {
-        binder.privileges.check_through(
-            &binder.bindings.in_views,
-            privilege,
-            target.slots.start,
-        )?;
-    }
+    let (views, first) = (&binder.bindings.in_views, target.slots.start);
+    needed.into_iter().try_for_each(|it| binder.privileges.check_through(views, it, first))?;
     let columns =
         insert_columns(binder, insert, &target).and_then(|c| c.ok_or_else(not_insertable))?;
-    let named_before = std::mem::take(&mut binder.bindings.named);
+    let named_before = std::mem::take(&mut binder.bindings.usage.named);
     let (rows, updates) = match &insert.source {
         InsertSource::Rows(rows) => {
             binder.targets.tables = vec![(target.table.id, name.name.clone())];
@@ -82,8 +78,8 @@ pub(crate) fn bind_insert<'a>(binder: &mut Binder<'a>, insert: &'a Insert) -> Re
             insert_select(binder, insert, query, &columns, &target, existing)?
         }
     };
-    let read = binder.bindings.named.clone();
-    binder.bindings.named.extend(named_before);
+    let read = binder.bindings.usage.named.clone();
+    binder.bindings.usage.named.extend(named_before);
     let changes_rows = insert.replace || updates.is_some();
     let mut writer = new_writer(binder, &target, changes_rows)?;
     let changes = writer.tables().any(|(it, written)| written && read.contains_key(&it.id));
@@ -148,7 +144,7 @@ fn insert_rows<'a>(
             row.iter().zip(columns).map(|(value, &at)| binder.assigned(value, &target.table, at));
         bound.push(values.collect::<Result<Vec<_>>>()?);
     }
-    binder.bindings.calls.extend(insert.bulk.iter().flat_map(|bulk| &bulk.calls));
+    binder.bindings.usage.calls.extend(insert.bulk.iter().flat_map(|bulk| &bulk.calls));
     if let (Some(bulk), Some(_)) = (&insert.bulk, &binder.bindings.seen) {
         for chunk in bulk.chunks() {
             bulk_rows(chunk, bulk.mode, &target.table, columns, binder.cx, binder.bindings)?;
@@ -311,13 +307,13 @@ pub(crate) fn bind_change<'a>(binder: &mut Binder<'a>, change: &'a Change) -> Re
     let (joins, has_limit) = (from.sources().len() > 1, limit.is_some());
     if joins && !deletes {
         let hazards = joined_update::hazards(&from, targets.iter().map(updated));
-        binder.bindings.calls.extend(hazards);
+        binder.bindings.usage.calls.extend(hazards);
     }
     let facts = Facts {
         deletes,
         has_limit,
         ignores: change.ignore,
-        calls_functions: binder.bindings.calls_functions,
+        calls_functions: binder.bindings.usage.calls_functions,
         reads_variables: binder.bindings.reads_variables,
         joined: &joined_tables,
         slots: &binder.bindings.slots,
@@ -339,8 +335,8 @@ pub(crate) fn bind_change<'a>(binder: &mut Binder<'a>, change: &'a Change) -> Re
     }
     let items = needed.into_iter().map(carrier).collect();
     let mut block = Block { from, order, limit, items, ..Block::default() };
-    let Bindings { calls_functions, assigns, .. } = *binder.bindings;
-    if !calls_functions && !assigns && !targets.iter().any(|it| it.may_interleave) {
+    let Bindings { assigns, ref usage, .. } = *binder.bindings;
+    if !usage.calls_functions && !assigns && !targets.iter().any(|it| it.may_interleave) {
         // `sql_safe_updates` would refuse the scan of a small table.
         let keeps_keys = binder.privileges.session("a write")?.settings().safe_updates;
         choose_sides(&mut block, keeps_keys, &mut binder.bindings.slots);
@@ -413,9 +409,8 @@ fn check_change(
             binder.privileges.check(Privilege::Select, name)?;
         }
     }
-    targets.iter().try_for_each(|it| {
-        binder.privileges.check_through(&binder.bindings.in_views, privilege, it.slots.start)
-    })
+    let (views, privileges) = (&binder.bindings.in_views, &mut binder.privileges);
+    targets.iter().try_for_each(|it| privileges.check_through(views, privilege, it.slots.start))
 }
 
 fn new_writer(
@@ -427,9 +422,9 @@ fn new_writer(
     let mut writer =
         TableWriter::build(table, binder.privileges.session("a write")?, cx, changes_rows)?;
     writer.add_triggers(binder.privileges.session("a write")?);
-    writer.calls_functions = binder.bindings.calls_functions;
-    binder.bindings.has_triggers |= writer.has_triggers();
-    binder.bindings.named.insert(target.table.id, true);
+    writer.calls_functions = binder.bindings.usage.calls_functions;
+    binder.bindings.usage.has_triggers |= writer.has_triggers();
+    binder.bindings.usage.named.insert(target.table.id, true);
     let mut selections = binder.bindings.partitions.iter();
     if let Some((_, partitions)) = selections.find(|(first, _)| *first == target.slots.start) {
         writer.restrict(partitions.clone());

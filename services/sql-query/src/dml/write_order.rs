@@ -7,12 +7,11 @@
 use sql_types::{Error, Result};
 
 use super::joined_update::{Updated, assigns_condition, hazards};
-use crate::call::Call;
-use crate::ir::logical::{Joined, Member, SourceKind, rejects_null};
-use crate::ir::{Expr, Slot};
+use crate::ir::{Expr, Joined, Member, Slot, SourceKind, rejects_null};
 use crate::plan::Slots;
 use crate::programs::TriggerEvent;
 use crate::schema::{ReferentialAction, TableId};
+use crate::syntax::Call;
 use crate::write::ChangeTarget;
 
 /// What is known about the statement before it is planned.

@@ -7,14 +7,8 @@ use super::{Advance, Next, Run, VALUE_WORK};
 use crate::ir::{JsonColumn, JsonContent, JsonRows, JsonTable};
 
 pub(super) struct JsonCursor<'p> {
-    table: &'p JsonTable,
-    rows: Option<(std::vec::IntoIter<Vec<Value>>, Reservation)>,
-}
-
-impl<'p> JsonCursor<'p> {
-    pub fn new(table: &'p JsonTable) -> JsonCursor<'p> {
-        JsonCursor { table, rows: None }
-    }
+    pub table: &'p JsonTable,
+    pub rows: Option<(std::vec::IntoIter<Vec<Value>>, Reservation)>,
 }
 
 impl Advance for JsonCursor<'_> {
@@ -25,12 +19,8 @@ impl Advance for JsonCursor<'_> {
                 let document = run.evaluate(&table.document).await?;
                 let mut expansion =
                     Expansion { table, rows: Vec::new(), bytes: run.memory.reserve() };
-                expansion.expand(
-                    &table.rows,
-                    &document,
-                    &vec![Value::Null; table.slots.len()],
-                    run,
-                )?;
+                let outer = vec![Value::Null; table.slots.len()];
+                expansion.expand(&table.rows, &document, &outer, run)?;
                 self.rows = Some((expansion.rows.into_iter(), expansion.bytes));
             }
             let row = self.rows.as_mut().and_then(|(rows, _)| rows.next());

@@ -56,14 +56,12 @@ impl Reservation {
         if self.add(bytes) <= self.memory.bytes_max {
             return Ok(self.charge(bytes)?);
         }
-        Err(Error::new(
-            3170,
-            format!(
-                "Memory capacity of {} bytes for one statement exceeded by {user}; add a \
+        let message = format!(
+            "Memory capacity of {} bytes for one statement exceeded by {user}; add a \
                  condition or an index so that the statement keeps fewer rows",
-                self.memory.bytes_max
-            ),
-        ))
+            self.memory.bytes_max
+        );
+        Err(Error::new(3170, message))
     }
 
     /// Adds bytes, and returns whether the operator should now move its rows to disk.

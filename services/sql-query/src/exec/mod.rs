@@ -219,15 +219,15 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns a context with the statement's settings in which every warning is an error. It is
+    /// Makes every warning an error, and returns the context that the caller must put back. It is
     /// for evaluations that the result does not need, and that are given up if they fail.
-    fn trial_context(&self) -> Context {
+    fn begin_trial(&mut self) -> Context {
         let mut trial = self.cx.quiet();
         (trial.clock, trial.strict) = (self.cx.clock, true);
         trial.collation = self.cx.collation;
         trial.max_allowed_packet = self.cx.max_allowed_packet;
         trial.div_precision_increment = self.cx.div_precision_increment;
-        trial
+        std::mem::replace(self.cx, trial)
     }
 
     pub fn save(&self, slots: &[Slot]) -> Vec<Value> {
@@ -410,7 +410,7 @@ fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
             Box::new(Virtual { table, first: *first, equal, rows: None })
         }
         Operator::Topic(scan) => Box::new(topic::TopicCursor { scan, rows: None }),
-        Operator::JsonTable(table) => Box::new(json_table::JsonCursor::new(table)),
+        Operator::JsonTable(table) => Box::new(json_table::JsonCursor { table, rows: None }),
         Operator::Shared { query, first, .. } => Box::new(lookup::SharedCursor::new(query, *first)),
         Operator::Working { id, first, .. } => {
             Box::new(sets::Working { id: *id, first: *first, position: 0 })

@@ -79,8 +79,7 @@ pub(super) async fn optional_spans(
     probes: &[Probe],
     run: &mut Run<'_>,
 ) -> Option<Vec<Span>> {
-    let trial = run.trial_context();
-    let own = std::mem::replace(run.cx, trial);
+    let own = run.begin_trial();
     let spans = spans_of(layout, probes, run).await;
     *run.cx = own;
     spans.ok()
@@ -105,8 +104,7 @@ pub(super) async fn spans_for_rows(
     rows: Vec<Vec<Value>>,
     run: &mut Run<'_>,
 ) -> Result<Vec<Span>> {
-    let (trial, current, mut all) = (run.trial_context(), run.save(slots), Vec::new());
-    let own = std::mem::replace(run.cx, trial);
+    let (own, current, mut all) = (run.begin_trial(), run.save(slots), Vec::new());
     for row in rows {
         run.restore(slots, row);
         if let Ok(spans) = spans_of(&scan.layout, &scan.probes, run).await {

@@ -247,8 +247,7 @@ impl<'p> ScanCursor<'p> {
         }
         if let Some(filter) = scan.tactics.entry_filter.as_ref().filter(|_| !self.reader.verifies) {
             // An entry that causes a warning is kept, so that the check of its row reports it.
-            let trial = run.trial_context();
-            let own = std::mem::replace(run.cx, trial);
+            let own = run.begin_trial();
             entries.retain(|entry| {
                 let value = entry.load(scan, run).and_then(|()| run.compute(filter));
                 let truth = value.and_then(|value| value.truth(run.cx));

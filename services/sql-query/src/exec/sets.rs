@@ -244,13 +244,11 @@ impl Advance for RecursiveCursor<'_> {
 }
 
 fn too_many_rounds(rounds: u64) -> Error {
-    Error::new(
-        3636,
-        format!(
-            "Recursive query aborted after {rounds} iterations. Try increasing \
+    let message = format!(
+        "Recursive query aborted after {rounds} iterations. Try increasing \
          @@cte_max_recursion_depth to a larger value."
-        ),
-    )
+    );
+    Error::new(3636, message)
 }
 
 pub(super) struct Working {

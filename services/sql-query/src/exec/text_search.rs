@@ -14,11 +14,10 @@ use super::memory::Reservation;
 use crate::errors::store_error;
 use crate::fulltext::document::Document;
 use crate::fulltext::query::{Evidence, Operand, Operator, Phrase, Query, WordId, sum};
-use crate::fulltext::{
-    DOCUMENT, Match, POSTING, SearchMode, TextIndex, WORD_BYTES, WORD_WORK, syntax,
-};
+use crate::fulltext::{DOCUMENT, Match, POSTING, TextIndex, WORD_BYTES, WORD_WORK, syntax};
 use crate::layout::Decoder;
 use crate::schema::{IndexId, TableId, index_prefix};
+use crate::syntax::tree::SearchMode;
 
 /// A table is counted up to this size. The statistics give the size of a larger one.
 const COUNTED_ROWS_MAX: usize = 1000;
@@ -136,7 +135,7 @@ impl Search {
         };
         let mut rows = HashMap::new();
         let mut frequencies = search.read_postings(0, &mut rows, run).await?;
-        if of.mode == SearchMode::Expansion {
+        if of.mode == SearchMode::QueryExpansion {
             search.expand(of, &rows, run).await?;
             frequencies.extend(search.read_postings(frequencies.len(), &mut rows, run).await?);
         }

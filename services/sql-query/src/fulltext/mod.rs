@@ -38,6 +38,7 @@ use sql_types::work::spend;
 use sql_types::{Error, Result, Value};
 
 use crate::schema::{INDEX_PREFIX_BYTES, Index, IndexId, IndexState, Table, TableId, index_prefix};
+use crate::syntax::tree::SearchMode;
 use words::Tokenizer;
 
 pub(crate) const DOCUMENT: u8 = 0;
@@ -56,15 +57,6 @@ pub(crate) struct TextIndex {
     pub columns: Vec<usize>,
     pub state: IndexState,
     pub tokenizer: Tokenizer,
-}
-
-/// How the text after AGAINST is read.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum SearchMode {
-    Natural,
-    Boolean,
-    /// A second search adds the words of the rows that the first has found.
-    Expansion,
 }
 
 /// A `MATCH … AGAINST`. The arguments of its expression are the query, and then the index's columns.

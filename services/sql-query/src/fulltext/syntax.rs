@@ -8,10 +8,11 @@
 
 use sql_types::{Error, Result};
 
+use super::ngram_syntax;
 use super::query::{Operand, Operator, Query, Step, check_depth};
 use super::words::{TOKEN_MAX, TOKEN_MIN, Tokenizer};
-use super::{SearchMode, ngram_syntax};
 use crate::schema::TextParser;
+use crate::syntax::tree::SearchMode;
 
 const SIGNS: &str = "*()+-<>~@";
 

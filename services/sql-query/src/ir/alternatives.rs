@@ -1,7 +1,6 @@
 //! The second plans of subqueries and derived tables, and what the planner needs to make them.
 
-use super::logical::Joined;
-use super::{CacheId, Expr, Lookup, Node, Slot};
+use super::{CacheId, Expr, Joined, Lookup, Node, Slot};
 
 /// What may take the place of a subquery's own plan.
 #[derive(Default)]

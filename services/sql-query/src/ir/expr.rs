@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use sql_types::work::report;
-use sql_types::{Charset, Comparator, Function, Type, Value};
+use sql_types::{Charset, Comparator, Context, Function, Type, Value};
 
 use super::partition::Partitioner;
 use super::{Alternatives, Node, Rows};
@@ -129,6 +129,15 @@ pub(crate) struct Subquery {
     pub outer: Vec<Slot>,
     pub volatile: bool,
     pub alternatives: Alternatives,
+}
+
+impl Subquery {
+    /// Makes a subquery that the planner has derived from one that is not volatile.
+    pub fn derived(node: Node, outputs: Vec<Expr>, outer: Vec<Slot>) -> Subquery {
+        let (rows, alternatives) =
+            (Rows { node, outputs, columns: Vec::new() }, Default::default());
+        Subquery { id: CacheId::new(), rows, outer, volatile: false, alternatives }
+    }
 }
 
 impl Drop for Subquery {
@@ -263,6 +272,12 @@ impl Expr {
         Expr(Arc::new(Term { ty, ..Term::clone(self) }))
     }
 
+    /// Puts an operation above it that keeps its type.
+    pub fn wrapped(self, op: Op) -> Expr {
+        let ty = self.ty.clone();
+        Expr::new(op, vec![self], ty)
+    }
+
     pub fn nullable(&self) -> Expr {
         self.with_type(self.ty.clone().with_nullable(true))
     }
@@ -316,8 +331,19 @@ impl Expr {
 
     /// Whether it is a column or a variable whose date another column [takes as it
     /// is](sql_types::copies_date).
-    pub fn is_copied_date(&self, to: &Type, cx: &sql_types::Context) -> bool {
+    pub fn is_copied_date(&self, to: &Type, cx: &Context) -> bool {
         matches!(self.op, Op::Slot(_) | Op::Local(_)) && sql_types::copies_date(&self.ty, to, cx)
+    }
+
+    /// Computes an expression that consists of literals and of calls that `allows` accepts.
+    pub fn computed(&self, allows: fn(&Expr, &Function) -> bool, cx: &Context) -> Option<Value> {
+        match &self.op {
+            Op::Call(_, function) if allows(self, function) => {
+                let values = self.args.iter().map(|arg| arg.computed(allows, cx));
+                function.call(&values.collect::<Option<Vec<_>>>()?, cx).ok()
+            }
+            _ => self.as_constant().cloned(),
+        }
     }
 
     pub fn as_slot(&self) -> Option<Slot> {

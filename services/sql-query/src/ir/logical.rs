@@ -38,12 +38,13 @@ impl Block {
 
     /// Returns whether it only joins, filters and projects.
     pub fn only_projects(&self) -> bool {
-        self.grouping.is_none()
-            && self.having.is_none()
-            && self.windows.is_empty()
-            && self.early.is_empty()
-            && !self.distinct
-            && self.limit.is_none()
+        self.only_sorts() && self.limit.is_none()
+    }
+
+    /// The same if it may also have a limit.
+    pub fn only_sorts(&self) -> bool {
+        let is_ungrouped = self.grouping.is_none() && self.having.is_none() && !self.distinct;
+        is_ungrouped && self.windows.is_empty() && self.early.is_empty()
     }
 }
 

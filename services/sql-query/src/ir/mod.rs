@@ -4,7 +4,7 @@
 
 mod alternatives;
 mod expr;
-pub(crate) mod logical;
+mod logical;
 mod operator;
 pub(crate) mod partition;
 mod scan;
@@ -12,6 +12,7 @@ mod variables;
 
 pub(crate) use alternatives::*;
 pub(crate) use expr::*;
+pub(crate) use logical::*;
 pub(crate) use operator::*;
 pub(crate) use scan::*;
 pub(crate) use variables::is_changing_number;

@@ -150,6 +150,13 @@ pub(crate) struct Lookup {
     pub keyed: Option<Keyed>,
 }
 
+impl Lookup {
+    /// Keeps a copy of the rows of `input`.
+    pub fn materializing(input: Node, saved: Vec<Slot>, outer: Vec<Slot>) -> Lookup {
+        Lookup { id: CacheId::new(), input, keys: Vec::new(), saved, outer, keyed: None }
+    }
+}
+
 pub(crate) struct JoinKey {
     pub build: Expr,
     pub probe: Expr,

@@ -146,7 +146,7 @@ pub(crate) struct Tactics {
 }
 
 /// The query needs only the ends of each group of entries that agree in their first parts.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Loose {
     pub parts: usize,
     /// The column after those parts, if MIN or MAX reads it. Its NULLs do not count as an end.

@@ -14,8 +14,7 @@ use super::cost::{FETCH_COST, POINT_COST, RANGE_COST, REQUEST_COST, TERMS_PER_RO
 use super::restrictions::{FEW_BRANCHES, Matcher, Restriction, Restrictions};
 use super::selectivity::Estimator;
 use super::tactics::{self};
-use crate::ir::logical::Stored;
-use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot, SortKey, Tactics};
+use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot, SortKey, Stored, Tactics};
 use crate::layout::{PRIMARY, Part};
 
 /// A table that was smaller when it was analyzed may have grown since.

@@ -7,10 +7,9 @@ use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
 };
 use super::join::Goal;
-use crate::ir::logical::{Block, Item};
 use crate::ir::{
-    AggregateCall, Aggregation, Expr, Grouping, Limit, Node, Operator, Rows, Slot, Sort, SortKey,
-    Window, WindowCalls, slots_of,
+    AggregateCall, Aggregation, Block, Expr, Grouping, Item, Limit, Node, Operator, Rows, Slot,
+    Sort, SortKey, Window, WindowCalls, slots_of,
 };
 
 /// Plans a query. `repeated` says that it will run once for each row of another.

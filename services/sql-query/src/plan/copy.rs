@@ -2,7 +2,7 @@
 //!
 //! A copy writes the same slots as its original, so only one of the two may run at a time.
 
-use crate::ir::logical::{Block, Branch, Joined, Member, SetOperation, Source, SourceKind};
+use crate::ir::{Block, Branch, Joined, Member, SetOperation, Source, SourceKind};
 use crate::schema::TableKind;
 use crate::stack::with_stack;
 

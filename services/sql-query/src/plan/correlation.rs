@@ -3,9 +3,8 @@
 use sql_types::Kind;
 
 use super::copy::copy;
-use super::plain::are_keys;
-use crate::ir::Expr;
-use crate::ir::logical::Joined;
+use super::plain::{are_alike, are_keys};
+use crate::ir::{Expr, Joined};
 
 pub(super) struct Correlation {
     /// The join without the conditions that read the outer row.
@@ -41,17 +40,23 @@ impl Correlation {
 
 impl Link {
     fn of(condition: &Expr, inner: &Joined) -> Option<Link> {
-        let Some(("=", [a, b])) = condition.as_call() else { return None };
-        let is_inner = |side: &Expr| side.reads(|slot| inner.owns(slot));
-        let (key, value) = if is_inner(a) { (a, b) } else { (b, a) };
-        let is_key = is_inner(key) && !key.reads(|slot| !inner.owns(slot)) && !is_inner(value);
-        // A computed decimal may have more digits than its type shows.
-        let is_exact = key.as_slot().is_some() || key.ty.kind != Kind::Decimal;
-        let is_plain = !condition.waits && !condition.volatile;
-        (is_key && is_exact && is_plain && are_keys(&a.ty, &b.ty)).then(|| Link {
-            key: key.clone(),
-            value: value.clone(),
-            condition: condition.clone(),
+        let (key, value) = link_sides(condition, inner).filter(|_| !condition.volatile)?;
+        let (key, value, condition) = (key.clone(), value.clone(), condition.clone());
+        are_keys(&condition.args[0].ty, &condition.args[1].ty).then_some(Link {
+            key,
+            value,
+            condition,
         })
     }
+}
+
+/// Returns the side of an equality that reads only the tables of `inner`, and the one that reads none.
+pub(super) fn link_sides<'e>(condition: &'e Expr, inner: &Joined) -> Option<(&'e Expr, &'e Expr)> {
+    let Some(("=", [a, b])) = condition.as_call() else { return None };
+    let is_inner = |side: &Expr| side.reads(|slot| inner.owns(slot));
+    let (key, value) = if is_inner(a) { (a, b) } else { (b, a) };
+    let is_key = is_inner(key) && !key.reads(|slot| !inner.owns(slot)) && !is_inner(value);
+    // A computed decimal may have more digits than its type shows.
+    let is_exact = key.as_slot().is_some() || key.ty.kind != Kind::Decimal;
+    (is_key && is_exact && !condition.waits && are_alike(&a.ty, &b.ty)).then_some((key, value))
 }

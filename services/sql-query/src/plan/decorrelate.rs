@@ -16,10 +16,9 @@ use super::block::aggregate;
 use super::correlation::Correlation;
 use super::join::{Goal, plan_joins};
 use super::steps::BUILD_COST;
-use crate::ir::logical::Block;
 use crate::ir::{
-    AggregateCall, CacheId, Decorrelated, Expr, Grouping, JoinKey, Lookup, Node, Operator, SortKey,
-    Work, slots_of,
+    AggregateCall, Block, CacheId, Decorrelated, Expr, Grouping, JoinKey, Lookup, Node, Operator,
+    SortKey, Work, slots_of,
 };
 
 /// An aggregate whose only connections with the outer row are equalities.

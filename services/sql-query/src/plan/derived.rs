@@ -13,8 +13,7 @@ use super::plain::{only_tests, restated, tested, unwidened};
 use super::sets::plan_set;
 use super::simplify::{filter_before_grouping, simplify};
 use super::{Slots, initializers, plan_block};
-use crate::ir::logical::{Block, Joined, Member, Source, SourceKind};
-use crate::ir::{Expr, Limit, Node, Op, Slot, SortKey};
+use crate::ir::{Block, Expr, Joined, Limit, Member, Node, Op, Slot, SortKey, Source, SourceKind};
 use crate::stack::with_stack;
 use crate::syntax::DEPTH_MAX;
 
@@ -31,13 +30,7 @@ type Top<'a> = (&'a [SortKey], &'a Limit);
 pub(super) fn plan_derived(block: &mut Block, slots: &mut Slots) {
     filter_before_grouping(block, slots);
     simplify(&mut block.from, &[], slots);
-    let only_sorts = block.from.members.len() == 1
-        && !block.order.is_empty()
-        && block.grouping.is_none()
-        && block.having.is_none()
-        && block.windows.is_empty()
-        && block.early.is_empty()
-        && !block.distinct;
+    let only_sorts = block.from.members.len() == 1 && !block.order.is_empty() && block.only_sorts();
     let top = block.limit.as_ref().filter(|_| only_sorts).map(|limit| (&block.order[..], limit));
     plan_members(&mut block.from, top, slots);
 }

@@ -3,12 +3,15 @@
 //! The aggregation itself stays in the plan. Its input only leaves out rows that cannot matter.
 
 use super::access::Request;
+use super::copy::copy;
 use super::cost::REQUEST_COST;
 use super::join::{Goal, plan_joins};
 use super::tactics::is_plain_read;
 use super::{Slots, key_parts};
-use crate::ir::logical::{Joined, Member, Source, SourceKind, Stored};
-use crate::ir::{Expr, Grouping, Limit, Loose, Node, Op, Operator, Scan, Slot, SortKey};
+use crate::ir::{
+    Expr, Grouping, Joined, Limit, Loose, Member, Node, Op, Operator, Scan, Slot, SortKey, Source,
+    SourceKind, Stored,
+};
 use crate::layout::PRIMARY;
 
 /// A query with more calls of MIN and MAX than this reads its rows once.
@@ -58,7 +61,7 @@ pub(super) fn plan_extremes(
     repeated: bool,
     slots: &mut Slots,
 ) -> Option<Node> {
-    let (source, table) = only_table(from)?;
+    let (source, _) = only_table(from)?;
     let is_own = |key: &SortKey| key.expr.reads(|slot| source.slots.contains(&slot));
     if keys.len() > SEEKS_MAX
         || !keys.iter().all(is_own)
@@ -68,15 +71,7 @@ pub(super) fn plan_extremes(
     }
     let mut searches = Vec::new();
     for key in keys {
-        let copy = Source {
-            alias: source.alias.clone(),
-            slots: source.slots.clone(),
-            outer: source.outer.clone(),
-            keys: source.keys.clone(),
-            kind: SourceKind::Stored(table.clone()),
-        };
-        let copy = Joined { conditions: from.conditions.clone(), ..Joined::of(copy) };
-        let (node, is_sorted) = plan_extreme(copy, key, repeated, slots);
+        let (node, is_sorted) = plan_extreme(copy(from)?, key, repeated, slots);
         searches.push(is_sorted.then_some(node)?);
     }
     Some(Node::new(Operator::Append(searches), keys.len() as f64))
@@ -168,12 +163,7 @@ impl Groups {
             |slot: Slot| whole.clone().position(|it| source.slots.start + it.column == slot);
         let places: Vec<usize> =
             self.distinct.iter().map(|&it| place(it)).collect::<Option<_>>()?;
-        let mut loose = Loose {
-            parts: places.iter().max()? + 1,
-            operand: None,
-            needs_first: false,
-            needs_last: false,
-        };
+        let mut loose = Loose { parts: places.iter().max()? + 1, ..Loose::default() };
         if let Some(operand) = self.operand {
             let at = place(operand).filter(|&at| at >= loose.parts)?;
             let part = whole.clone().nth(at)?;

@@ -11,8 +11,7 @@ use super::semi::{self, Semi};
 use super::simplify::{CONDITIONS_MAX, simplify_outer_joins};
 use super::steps::Estimates;
 use super::{Slots, topic};
-use crate::ir::logical::{Joined, Member, Source};
-use crate::ir::{Expr, Slot};
+use crate::ir::{Expr, Joined, Member, Slot, Source};
 use crate::stack::with_stack;
 
 /// No equalities are derived among more equal columns than this.

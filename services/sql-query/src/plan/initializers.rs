@@ -8,8 +8,7 @@ use sql_types::Value;
 
 use super::Slots;
 use super::restrictions::value_count;
-use crate::ir::logical::{Block, Joined, Member, Source, SourceKind};
-use crate::ir::{CacheId, Expr, Lookup, Node, Op, Operator};
+use crate::ir::{Block, Expr, Joined, Lookup, Member, Node, Op, Operator, Source, SourceKind};
 
 /// Takes such tables out of a join that has others too. Each is computed once in the statement.
 pub(super) fn take(joined: &mut Joined, slots: &Slots) -> Vec<Node> {
@@ -22,9 +21,7 @@ pub(super) fn take(joined: &mut Joined, slots: &Slots) -> Vec<Node> {
         let Source { slots: own, kind: SourceKind::Planned { node, .. }, .. } = *source else {
             return None;
         };
-        let (id, saved) = (CacheId::new(), slots.used_in(own).collect());
-        let lookup =
-            Lookup { id, input: node, keys: Vec::new(), saved, outer: Vec::new(), keyed: None };
+        let lookup = Lookup::materializing(node, slots.used_in(own).collect(), Vec::new());
         Some(Node::new(Operator::Lookup(Box::new(lookup)), 1.0))
     });
     kept.collect()
@@ -53,17 +50,7 @@ pub(super) fn completed(input: Node, source: &Source, slots: &Slots) -> Node {
         return input;
     }
     let (saved, outer) = (slots.used_in(source.slots.clone()).collect(), source.outer.clone());
-    input.wrap(|input| {
-        let (id, input) = (CacheId::new(), *input);
-        Operator::Lookup(Box::new(Lookup {
-            id,
-            input,
-            keys: Vec::new(),
-            saved,
-            outer,
-            keyed: None,
-        }))
-    })
+    input.wrap(|input| Operator::Lookup(Box::new(Lookup::materializing(*input, saved, outer))))
 }
 
 fn is_initializer(member: &Member) -> bool {

@@ -12,10 +12,9 @@ use super::plain::are_keys;
 use super::semi::{Driver, Semi};
 use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
 use super::{Slots, initializers, topic};
-use crate::ir::logical::{Joined, Source, SourceKind, Stored};
 use crate::ir::{
-    CacheId, Expr, JoinKey, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan, Slot,
-    SortKey,
+    CacheId, Expr, JoinKey, Joined, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan,
+    Slot, SortKey, Source, SourceKind, Stored,
 };
 use crate::layout::{Decoder, PRIMARY};
 use crate::schema::TableKind;

@@ -12,8 +12,9 @@ use super::derived::{keeps_groups_whole, may_skip_rows};
 use super::plain::{are_keys, call, equal_columns, unwidened};
 use super::steps::Method;
 use super::{Slots, plan_block};
-use crate::ir::logical::{Block, Joined, Member, Source, SourceKind};
-use crate::ir::{CacheId, Expr, Keyed, Node, Slot, Work, slots_of};
+use crate::ir::{
+    Block, CacheId, Expr, Joined, Keyed, Member, Node, Slot, Source, SourceKind, Work, slots_of,
+};
 use crate::stack::with_stack;
 
 /// A table gets such plans for its joins with at most this many other tables.

@@ -13,8 +13,7 @@ use super::graph::Graph;
 use super::order::Want;
 use super::plain::{are_alike, call, unwidened};
 use super::semi::{self, exists, leads_index};
-use crate::ir::logical::{Block, Joined, Member, SourceKind};
-use crate::ir::{Expr, Joinable, Membership, Op, Slot};
+use crate::ir::{Block, Expr, Joinable, Joined, Member, Membership, Op, Slot, SourceKind};
 use crate::syntax::tree::SetOperator;
 
 const BRANCHES_MAX: usize = 8;

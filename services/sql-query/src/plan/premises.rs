@@ -10,8 +10,7 @@ use sql_types::{Context, Value};
 
 use super::Slots;
 use super::selectivity::{Estimator, Known};
-use crate::ir::logical::{Block, Joined, Member, SourceKind};
-use crate::ir::{Expr, Slot};
+use crate::ir::{Block, Expr, Joined, Member, Slot, SourceKind};
 use crate::layout::Layout;
 use crate::schema::Statistics;
 

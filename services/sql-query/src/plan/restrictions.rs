@@ -7,8 +7,7 @@ use sql_types::work::{report, spend};
 use sql_types::{Charset, Collation, Comparator, Context, Kind, Type, Value, key};
 
 use super::plain::are_keys;
-use crate::ir::logical::Stored;
-use crate::ir::{Bound, Choice, Comparison, Expr, InColumn, Op, Probe, Slot, Subquery};
+use crate::ir::{Bound, Choice, Comparison, Expr, InColumn, Op, Probe, Slot, Stored, Subquery};
 use crate::layout::{Layout, PRIMARY, Part};
 
 const CONDITION_WORK: usize = 100;

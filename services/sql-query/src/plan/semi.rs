@@ -10,18 +10,18 @@
 
 use std::sync::Arc;
 
-use sql_types::{Kind, Type, Value};
+use sql_types::{Type, Value};
 
 use super::Slots;
 use super::copy::copy;
+use super::correlation::link_sides;
 use super::graph::Graph;
 use super::order::Want;
 use super::plain::{are_alike, call, tested};
 use super::simplify::{simplify, tests_outside};
-use crate::ir::logical::{Block, Item, Joined, Source, SourceKind};
 use crate::ir::{
-    Alternatives, CacheId, Comparison, Expr, Grouping, Joinable, Limit, Lock, Op, Rows, Slot,
-    Subquery, slots_of,
+    Block, Comparison, Expr, Grouping, Item, Joinable, Joined, Limit, Lock, Op, Slot, Source,
+    SourceKind, Subquery, slots_of,
 };
 
 /// Each level is planned again for the levels above it, so these bound the time of planning.
@@ -207,15 +207,7 @@ impl Rewrite<'_> {
         }
         let (mut keys, mut links) = (Vec::new(), Vec::new());
         for condition in &connecting {
-            let Some(("=", [a, b])) = condition.as_call() else { return None };
-            let is_inner = |side: &Expr| side.reads(|slot| inner.owns(slot));
-            let (key, value) = if is_inner(a) { (a, b) } else { (b, a) };
-            let is_key = is_inner(key) && !key.reads(|slot| !inner.owns(slot)) && !is_inner(value);
-            // A computed decimal may have more digits than its type shows.
-            let is_exact = key.as_slot().is_some() || key.ty.kind != Kind::Decimal;
-            if condition.waits || !is_key || !is_exact || !are_alike(&a.ty, &b.ty) {
-                return None;
-            }
+            let (key, value) = link_sides(condition, inner)?;
             let slot = self.slots.allocate_used();
             links.push(call("=", vec![Expr::slot(slot, key.ty.clone()), value.clone()])?);
             keys.push((slot, key.clone()));
@@ -260,13 +252,7 @@ pub(super) fn exists(mut inner: Joined, outer: Vec<Slot>, depth: usize, slots: &
     let limit = Limit::one();
     let want = Want::new(&[], Some(&limit), !outer.is_empty(), slots);
     let node = Graph::new(inner, depth, slots).build(want, slots).0;
-    let subquery = Subquery {
-        id: CacheId::new(),
-        rows: Rows { node, outputs: Vec::new(), columns: Vec::new() },
-        outer,
-        volatile: false,
-        alternatives: Alternatives::default(),
-    };
+    let subquery = Subquery::derived(node, Vec::new(), outer);
     Expr::new(Op::Exists(Arc::new(subquery)), Vec::new(), Type::boolean().not_null())
 }
 

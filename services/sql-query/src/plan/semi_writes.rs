@@ -19,8 +19,7 @@ use super::plain::{are_keys, call};
 use super::semi::{self, SUBQUERIES_MAX, exists, needs_its_place, without_nulls};
 use super::simplify::simplify;
 use super::steps::BUILD_COST;
-use crate::ir::logical::{Block, Joined};
-use crate::ir::{Alternatives, CacheId, Comparison, Expr, Joinable, Op, Rows, Subquery, slots_of};
+use crate::ir::{Block, Comparison, Expr, Joinable, Joined, Op, Subquery, slots_of};
 
 /// The subqueries within these copies keep the plans that they have.
 const DEPTH: usize = semi::DEPTH_MAX;
@@ -174,14 +173,9 @@ impl<'a> Test<'a> {
         alone.conditions.extend(present(&outputs));
         simplify(&mut alone, &[], slots);
         let node = Graph::new(alone, DEPTH, slots).build(Want::ALL, slots).0;
-        let fallback = Some(self.expr.clone());
-        let subquery = Subquery {
-            id: CacheId::new(),
-            rows: Rows { node, outputs, columns: Vec::new() },
-            outer: Vec::new(),
-            volatile: false,
-            alternatives: Alternatives { gives_tuples: true, fallback, ..Alternatives::default() },
-        };
+        let mut subquery = Subquery::derived(node, outputs, Vec::new());
+        subquery.alternatives.gives_tuples = true;
+        subquery.alternatives.fallback = Some(self.expr.clone());
         let any = Op::Any(Arc::new(subquery), Comparison::Equal, comparators);
         conditions.push(Expr::new(any, values, Type::boolean().with_nullable(true)));
         conditions.extend((!is_complete).then(|| self.expr.clone()));

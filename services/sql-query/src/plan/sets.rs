@@ -1,8 +1,7 @@
 //! Plans UNION, INTERSECT and EXCEPT.
 
 use super::{Slots, plan_block};
-use crate::ir::logical::SetOperation;
-use crate::ir::{Difference, Expr, Node, Operator, Slot, slots_of};
+use crate::ir::{Difference, Expr, Node, Operator, SetOperation, Slot, slots_of};
 use crate::stack::with_stack;
 use crate::syntax::tree::SetOperator;
 

@@ -5,8 +5,7 @@
 
 use super::Slots;
 use super::plain::{equal_columns, equal_sets, only_tests, restated, tested};
-use crate::ir::logical::{Block, Joined, Member};
-use crate::ir::{Expr, Op};
+use crate::ir::{Block, Expr, Joined, Member, Op};
 use crate::stack::with_stack;
 
 /// Nothing is derived once there are this many conditions, or from an OR of this many terms.

@@ -11,8 +11,7 @@ use super::order::{Order, Want};
 use super::selectivity::{Estimator, guessed_share};
 use super::semi::{Driver, Semi};
 use super::{Slots, keyed, topic};
-use crate::ir::logical::{Source, SourceKind, Stored};
-use crate::ir::{Expr, slots_of};
+use crate::ir::{Expr, Source, SourceKind, Stored, slots_of};
 use crate::stack::with_stack;
 
 pub(super) const VIRTUAL_ROWS: f64 = 100.0;

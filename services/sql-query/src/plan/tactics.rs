@@ -4,8 +4,7 @@ use super::access::{Request, Route};
 use super::cost::FETCH_COST;
 use super::key_parts;
 use super::restrictions::{FEW_BRANCHES, Restriction, Restrictions, value_count};
-use crate::ir::logical::Stored;
-use crate::ir::{Comparison, Expr, Op, Probe, Tactics};
+use crate::ir::{Comparison, Expr, Op, Probe, Stored, Tactics};
 use crate::layout::{Layout, PRIMARY};
 use crate::schema::TableKind;
 

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use sql_types::Type;
 
 use super::Slots;
-use crate::ir::logical::{Member, SourceKind};
-use crate::ir::{Expr, Node, Op, Operator, Slot, TopicScan};
+use crate::ir::{Expr, Member, Node, Op, Operator, Slot, SourceKind, TopicScan};
 use crate::schema::{Table, TableKind};
 use crate::topics::{MAY_USE_GROUP, Narrowing, OFFSET, TIMESTAMP};
 

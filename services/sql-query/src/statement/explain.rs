@@ -144,87 +144,70 @@ impl<'p> Walk<'p> {
 
 /// Returns what an operator does, its inputs, and the expressions that may have subqueries.
 fn describe(node: &Node) -> (String, Vec<&Node>, Vec<&Expr>) {
+    let leaf = |text: String, exprs| (text, vec![], exprs);
     let (text, inputs, exprs): (&str, Vec<&Node>, Vec<&Expr>) = match &node.operator {
-        Operator::Scan(scan) => {
-            return (describe_scan(scan), Vec::new(), scan.filter.iter().collect());
-        }
-        Operator::Virtual { alias, .. } => {
-            return (format!("Table scan on {alias}"), Vec::new(), Vec::new());
-        }
+        Operator::Scan(scan) => return leaf(describe_scan(scan), scan.filter.iter().collect()),
+        Operator::Virtual { alias, .. } => return leaf(format!("Table scan on {alias}"), vec![]),
         Operator::Topic(scan) => {
             let names = scan.narrowings.iter().map(|(at, _)| &*scan.table.columns[*at].name);
             let mut names: Vec<&str> = names.collect();
             names.dedup();
             let using = if names.is_empty() { "" } else { " using " };
-            let text = format!("Topic scan on {}{using}{}", scan.alias, names.join(", "));
-            return (text, Vec::new(), Vec::new());
-        }
-        Operator::Shared { alias, .. } => {
-            return (format!("Read CTE {alias}"), Vec::new(), Vec::new());
-        }
-        Operator::Working { alias, .. } => {
-            return (format!("Scan new rows of {alias}"), Vec::new(), Vec::new());
-        }
-        Operator::JsonTable(table) => {
-            return (
-                format!("Expand JSON_TABLE {}", table.alias),
-                Vec::new(),
-                vec![&table.document],
+            return leaf(
+                format!("Topic scan on {}{using}{}", scan.alias, names.join(", ")),
+                vec![],
             );
         }
-        Operator::Values { rows, .. } => {
-            ("Constant rows", Vec::new(), rows.iter().flatten().collect())
+        Operator::Shared { alias, .. } => return leaf(format!("Read CTE {alias}"), vec![]),
+        Operator::Working { alias, .. } => {
+            return leaf(format!("Scan new rows of {alias}"), vec![]);
         }
+        Operator::JsonTable(table) => {
+            return leaf(format!("Expand JSON_TABLE {}", table.alias), vec![&table.document]);
+        }
+        Operator::Values { rows, .. } => ("Constant rows", vec![], rows.iter().flatten().collect()),
         Operator::Filter { input, condition } => ("Filter", vec![input], vec![condition]),
         Operator::Guard { input, condition } => ("Check once", vec![input], vec![condition]),
         Operator::Project { input, outputs } => {
             ("", vec![input], outputs.iter().map(|(_, e)| e).collect())
         }
-        Operator::Join { left, right, batch: None } => {
-            ("Nested loop", vec![left, right], Vec::new())
-        }
-        Operator::Join { left, right, .. } => {
-            ("Nested loop, batched", vec![left, right], Vec::new())
-        }
-        Operator::Outer { input, .. } => ("Outer join: NULL if no row", vec![input], Vec::new()),
+        Operator::Join { left, right, batch: None } => ("Nested loop", vec![left, right], vec![]),
+        Operator::Join { left, right, .. } => ("Nested loop, batched", vec![left, right], vec![]),
+        Operator::Outer { input, .. } => ("Outer join: NULL if no row", vec![input], vec![]),
         Operator::Lookup(lookup)
             if let Some(keyed) = lookup.keyed.as_ref().filter(|it| it.is_expected) =>
         {
-            ("Compute for each key", vec![&keyed.input], Vec::new())
+            ("Compute for each key", vec![&keyed.input], vec![])
         }
         Operator::Decorrelated(plan) if plan.budget > 0.0 => {
-            ("Compute for each key", vec![&plan.each], Vec::new())
+            ("Compute for each key", vec![&plan.each], vec![])
         }
         Operator::Decorrelated(plan) => {
-            ("Group once, then look up", vec![&plan.groups.input], Vec::new())
+            ("Group once, then look up", vec![&plan.groups.input], vec![])
         }
         Operator::Lookup(lookup) if lookup.keys.is_empty() => {
-            ("Materialize", vec![&lookup.input], Vec::new())
+            ("Materialize", vec![&lookup.input], vec![])
         }
-        Operator::Lookup(lookup) => ("Hash lookup", vec![&lookup.input], Vec::new()),
+        Operator::Lookup(lookup) => ("Hash lookup", vec![&lookup.input], vec![]),
         Operator::Aggregate(plan) => {
             let text = if plan.sorted { "Aggregate" } else { "Aggregate using a hash table" };
-            (
-                text,
-                vec![&plan.input],
-                plan.grouping.calls.iter().flat_map(|call| call.exprs()).collect(),
-            )
+            let exprs = plan.grouping.calls.iter().flat_map(|call| call.exprs()).collect();
+            (text, vec![&plan.input], exprs)
         }
         Operator::Window(window) => ("Window", vec![&window.input], window.calls.exprs().collect()),
         Operator::Sort(sort) => {
             let text = if sort.limit.is_some() { "Sort, keeping the first rows" } else { "Sort" };
             (text, vec![&sort.input], sort.keys.iter().map(|key| &key.expr).collect())
         }
-        Operator::Distinct { input, .. } => ("Remove duplicates", vec![input], Vec::new()),
-        Operator::Limit { input, .. } => ("Limit", vec![input], Vec::new()),
-        Operator::Append(inputs) => ("Append", inputs.iter().collect(), Vec::new()),
-        Operator::Difference(both) => (
-            if both.intersect { "Intersect" } else { "Except" },
-            vec![&both.left, &both.right],
-            Vec::new(),
-        ),
+        Operator::Distinct { input, .. } => ("Remove duplicates", vec![input], vec![]),
+        Operator::Limit { input, .. } => ("Limit", vec![input], vec![]),
+        Operator::Append(inputs) => ("Append", inputs.iter().collect(), vec![]),
+        Operator::Difference(both) => {
+            let text = if both.intersect { "Intersect" } else { "Except" };
+            (text, vec![&both.left, &both.right], vec![])
+        }
         Operator::Recursive(both) => {
-            ("Repeat until no new rows", vec![&both.anchor, &both.step], Vec::new())
+            ("Repeat until no new rows", vec![&both.anchor, &both.step], vec![])
         }
     };
     (text.to_owned(), inputs, exprs)

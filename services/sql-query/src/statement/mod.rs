@@ -3,7 +3,7 @@
 mod estimate;
 mod explain;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,20 +14,20 @@ use sql_types::work::spend;
 use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
 use crate::bind::{
-    Binder, Bindings, BoundCall, parameter_type, result_type, returned_form, sent_type,
+    Binder, Bindings, BoundCall, Usage, different_widths, parameter_type, result_type,
+    returned_form, sent_type,
 };
-use crate::call::Call;
 use crate::dml::{bind_change, bind_insert};
 use crate::exec::{Cursor, Run};
-use crate::ir::logical::{Block, Item};
-use crate::ir::{Expr, Limit, Lock, Node, Operator, Rows};
+use crate::ir::{Block, Expr, Item, Limit, Lock, Node, Operator, Rows};
 use crate::narrow::{self, Inputs, Verdict};
 use crate::plan::plan_block;
 use crate::plan::premises::Premises;
-use crate::schema::{Table, TableId};
+use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::settings::Enclosing;
 use crate::stack::with_stack;
+use crate::syntax::Call;
 use crate::syntax::statement::{
     Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
 };
@@ -77,20 +77,15 @@ pub struct Plan {
     action: Action,
     explain: Option<(Explain, Vec<ResultColumn>)>,
     slot_count: usize,
-    tables: Vec<(Arc<Table>, bool)>,
-    named: BTreeMap<TableId, bool>,
-    calls_functions: bool,
-    has_triggers: bool,
+    usage: Usage,
     is_plain_query: bool,
     /// Whether it is a query of one table with FORCE INDEX.
     forces_index: bool,
-    calls: BTreeSet<Call>,
     /// The types of the parameters that it was made for.
     parameters: Vec<Type>,
     collation: sql_types::Collation,
     reusable: bool,
     premises: Premises,
-    locks_for_update: bool,
     time_limit: Option<Duration>,
 }
 
@@ -144,7 +139,7 @@ impl Statement {
 
     /// Returns the number of `?` in the statement.
     pub fn parameter_count(&self) -> usize {
-        self.0.parameter_count
+        self.0.found.parameter_count
     }
 
     /// Returns whether it is an INSERT, a REPLACE, an UPDATE or a DELETE.
@@ -164,12 +159,12 @@ impl Statement {
 
     /// Returns whether it is a `SELECT … INTO`.
     pub fn has_into(&self) -> bool {
-        !self.0.into.is_empty()
+        !self.0.found.into.is_empty()
     }
 
     /// Returns the names after INTO that are not those of user variables.
     pub fn locals_assigned(&self) -> impl Iterator<Item = &str> {
-        self.0.into.iter().filter_map(|target| match target {
+        self.0.found.into.iter().filter_map(|target| match target {
             IntoTarget::Local(name) => Some(name.as_str()),
             IntoTarget::User(_) => None,
         })
@@ -177,7 +172,7 @@ impl Statement {
 
     /// Returns whether it sets user variables.
     pub fn assigns_variables(&self) -> bool {
-        self.0.assigns || !self.0.into.is_empty()
+        self.0.found.assigns || !self.0.found.into.is_empty()
     }
 
     /// Resolves names, checks privileges and chooses indexes. The plan may run with these
@@ -189,7 +184,7 @@ impl Statement {
         cx: &Context,
         parameters: &[Value],
     ) -> Result<Plan> {
-        let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.assigns);
+        let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.found.assigns);
         bindings.slots.known = crate::plan::selectivity::Known::new(parameters, cx);
         let action = with_stack(|| self.bind(session, cx, &mut bindings))?;
         // An interrupted planner has cut its search short, and that plan must not be kept.
@@ -198,33 +193,29 @@ impl Statement {
             return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that is not a query"));
         }
         if self.0.explain.is_some() {
-            bindings.tables.iter_mut().for_each(|(_, written)| *written = false);
-            bindings.named.values_mut().for_each(|written| *written = false);
+            bindings.usage.tables.iter_mut().for_each(|(_, written)| *written = false);
+            bindings.usage.named.values_mut().for_each(|written| *written = false);
+            bindings.usage.locks_for_update = false;
         }
         let premises = Premises::of(&mut bindings.slots, !parameters.is_empty(), cx);
         Ok(Plan {
             action,
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
             slot_count: bindings.slots.count(),
-            tables: bindings.tables,
-            named: bindings.named,
-            calls_functions: bindings.calls_functions,
-            has_triggers: bindings.has_triggers,
+            usage: bindings.usage,
             is_plain_query: matches!(self.0.body, Body::Query(_)) && self.1.is_none(),
             forces_index: estimate::forces_index(&self.0.body),
-            calls: bindings.calls,
-            locks_for_update: bindings.locks_for_update && self.0.explain.is_none(),
             parameters: bindings.parameters,
             collation: cx.collation,
             reusable: !bindings.reads_variables,
             premises,
-            time_limit: self.0.time_limit,
+            time_limit: self.0.found.time_limit,
         })
     }
 
     /// Returns all calls in the statement and its views. It must have no parameters.
     pub fn calls(&self, session: &mut dyn Session, cx: &Context) -> Result<Vec<BoundCall>> {
-        let mut bindings = Bindings::new(Vec::new(), self.0.assigns);
+        let mut bindings = Bindings::new(Vec::new(), self.0.found.assigns);
         bindings.seen = Some(Vec::new());
         with_stack(|| self.bind(session, cx, &mut bindings))?;
         Ok(bindings.seen.unwrap_or_default())
@@ -263,7 +254,7 @@ impl Statement {
                 exprs.iter().map(|expr| binder.lone_expression(expr)).collect::<Result<_>>()?,
             ),
             Body::Query(query) => {
-                let into = self.0.into.iter().map(|target| match target {
+                let into = self.0.found.into.iter().map(|target| match target {
                     IntoTarget::User(name) => Ok(Variable::User(name.clone())),
                     IntoTarget::Local(name) => Ok(Variable::Local(binder.declared_local(name)?.0)),
                 });
@@ -272,8 +263,7 @@ impl Statement {
                 self.2.apply(&mut block)?;
                 let limited = block.limit.is_some();
                 if !into.is_empty() && into.len() != block.items.len() {
-                    let message = "The used SELECT statements have a different number of columns";
-                    return Err(Error::new(1222, message));
+                    return Err(different_widths());
                 }
                 let counted = query.body.counts_found_rows().then(|| block.limit.take());
                 let is_sent = self.2 == Role::Whole && into.is_empty();
@@ -336,22 +326,25 @@ impl Plan {
 
     /// Returns every stored table that the statement may touch, and whether it may change it.
     pub fn tables(&self) -> &[(Arc<Table>, bool)] {
-        &self.tables
+        &self.usage.tables
     }
 
     /// Returns the tables that the statement or its views name, and whether it changes each.
     pub fn named_tables(&self) -> impl Iterator<Item = (&Table, bool)> {
-        self.tables.iter().filter_map(|(table, _)| Some((&**table, *self.named.get(&table.id)?)))
+        self.usage
+            .tables
+            .iter()
+            .filter_map(|(table, _)| Some((&**table, *self.usage.named.get(&table.id)?)))
     }
 
     /// Returns whether the statement calls a stored function.
     pub fn calls_functions(&self) -> bool {
-        self.calls_functions
+        self.usage.calls_functions
     }
 
     /// Returns whether it calls one, or changes a table that has triggers.
     pub fn may_run_programs(&self) -> bool {
-        self.calls_functions || self.has_triggers
+        self.usage.calls_functions || self.usage.has_triggers
     }
 
     /// Returns whether it is a SELECT that a client has written as such.
@@ -361,7 +354,7 @@ impl Plan {
 
     /// Returns whether the statement or one of its views has such a call.
     pub fn has_call(&self, call: Call) -> bool {
-        self.calls.contains(&call)
+        self.usage.calls.contains(&call)
     }
 
     /// Returns the writer of an INSERT or REPLACE, which obeys the view that the statement names,
@@ -381,12 +374,12 @@ impl Plan {
 
     /// Returns whether the statement changes rows.
     pub fn writes(&self) -> bool {
-        self.tables.iter().any(|(_, written)| *written)
+        self.usage.tables.iter().any(|(_, written)| *written)
     }
 
     /// Returns whether FOR UPDATE applies to a table that is not temporary.
     pub fn locks_for_update(&self) -> bool {
-        self.locks_for_update
+        self.usage.locks_for_update
     }
 
     /// Returns whether the plan may run again with these parameters. The caller must know that the

@@ -11,9 +11,9 @@ use resources::memory::{self, Charge};
 use sql_types::work::spend;
 use sql_types::{Aggregate, Charset, Function, Result, SqlMode};
 
+use super::Call;
 use super::lexer::{Tokens, tokens};
 use super::token::{Token, bare_word, byte_range, is_word};
-use crate::call::Call;
 
 /// Shorter statements are parsed as a whole.
 const STATEMENT_BYTES_MIN: usize = 32 << 10;

@@ -34,9 +34,11 @@ const STACK_BYTES: usize = 4 << 20;
 
 /// What a statement contains, wherever it stands.
 #[derive(Default)]
-pub(super) struct Found {
+pub(crate) struct Found {
+    /// The variables of `SELECT … INTO`.
     pub into: Vec<IntoTarget>,
     pub parameter_count: usize,
+    /// Whether it contains `:=`, so that user variables may change while it runs.
     pub assigns: bool,
     pub time_limit: Option<Duration>,
     /// The memory of the tree.

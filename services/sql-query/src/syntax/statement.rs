@@ -20,13 +20,7 @@ use super::tree::{
 pub(crate) struct Syntax {
     pub body: Body,
     pub explain: Option<Explain>,
-    /// The variables of `SELECT … INTO`.
-    pub into: Vec<IntoTarget>,
-    pub parameter_count: usize,
-    /// Whether it contains `:=`, so that user variables may change while it runs.
-    pub assigns: bool,
-    pub time_limit: Option<std::time::Duration>,
-    _charge: Charge,
+    pub found: Found,
 }
 
 /// A variable after INTO.
@@ -96,7 +90,6 @@ pub(crate) fn parse_statement(sql: &[u8], mode: SqlMode) -> Result<Syntax> {
     let skipped = bulk.as_ref().map_or(0..0, |rows| rows.place.clone());
     let ((explain, mut body), found) =
         parse_all(sql, skipped, mode, |parser| Ok((explain(parser)?, body(parser)?)))?;
-    let Found { into, parameter_count, assigns, time_limit, charge: _charge } = found;
     if let Some(bulk) = bulk {
         match &mut body {
             Body::Insert(insert) if matches!(insert.source, InsertSource::Rows(_)) => {
@@ -106,10 +99,10 @@ pub(crate) fn parse_statement(sql: &[u8], mode: SqlMode) -> Result<Syntax> {
             _ => return Err(syntax_error(sql, bulk.place.start)),
         }
     }
-    if !into.is_empty() && !matches!(body, Body::Query(_)) {
+    if !found.into.is_empty() && !matches!(body, Body::Query(_)) {
         return Err(Error::syntax("INTO is allowed only in the outermost SELECT"));
     }
-    Ok(Syntax { body, explain, into, parameter_count, assigns, time_limit, _charge })
+    Ok(Syntax { body, explain, found })
 }
 
 /// Parses a chunk of [`BulkRows`].

@@ -122,10 +122,11 @@ pub(crate) struct Match {
     pub mode: SearchMode,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum SearchMode {
     NaturalLanguage,
     Boolean,
+    /// A second search adds the words of the rows that the first has found.
     QueryExpansion,
 }
 

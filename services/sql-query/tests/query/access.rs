@@ -29,24 +29,6 @@ async fn events(count: u32) -> Connection {
     c
 }
 
-/// Checks the rows that each statement reads, and returns the answers.
-async fn check(c: &mut Connection, cases: &[(&str, u64)], state: &str) -> Vec<Vec<String>> {
-    let (mut answers, mut faults) = (Vec::new(), String::new());
-    for (sql, most) in cases {
-        let mut answer = c.run(sql, &[]).await.unwrap();
-        if answer.outcome.rows_examined > *most {
-            let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
-            faults += &format!("\n{sql} read {} rows\n{plan}", answer.outcome.rows_examined);
-        }
-        if !sql.contains("ORDER BY") {
-            answer.rows.sort();
-        }
-        answers.push(answer.rows);
-    }
-    assert!(faults.is_empty(), "with {state} statistics{faults}");
-    answers
-}
-
 #[tokio::test]
 async fn few_rows_are_read_whatever_the_statistics_say() {
     let cases = [
@@ -87,20 +69,20 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
     let mut c = events(1000).await;
     c.analyze().await;
     add_events(&mut c, 1000, 4000).await;
-    let answers = check(&mut c, &cases, "stale").await;
+    let answers = c.check_reads(&cases).await;
     c.state.statistics.clear();
-    assert_eq!(check(&mut c, &cases, "no").await, answers);
+    assert_eq!(c.check_reads(&cases).await, answers);
     let plan = c.ok(&format!("EXPLAIN {WIDE_AND_NARROW}")).await;
     assert!(plan.contains("|range|") && plan.contains("|at|5|NULL|82|"), "{plan}");
     c.analyze().await;
-    assert_eq!(check(&mut c, &cases, "good").await, answers);
+    assert_eq!(c.check_reads(&cases).await, answers);
     let tuples = [
         ("SELECT * FROM e WHERE (usr, x) IN (SELECT id, 1 FROM e WHERE id < 3)", 30),
         ("SELECT * FROM e WHERE (kind, n) IN (SELECT kind, 1 FROM e WHERE id < 3)", 20),
         ("SELECT * FROM e WHERE (usr, x) IN (SELECT MAX(id), 7 FROM e WHERE id < 8)", 30),
         ("SELECT * FROM e WHERE (id, x) IN (SELECT at, 2 FROM e WHERE id < 4) FOR UPDATE", 6),
     ];
-    let found = check(&mut c, &tuples, "good").await;
+    let found = c.check_reads(&tuples).await;
     assert_eq!(Vec::from_iter(found.iter().map(Vec::len)), [1, 4, 1, 1]);
 
     for (sql, method) in [
@@ -114,7 +96,7 @@ async fn few_rows_are_read_whatever_the_statistics_say() {
         let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
         assert!(plan.contains(method), "{sql}: {plan}");
         let scanned = sql.replace("FROM e", "FROM e USE INDEX ()");
-        let answers = check(&mut c, &[(sql, 4000), (&scanned, 4000)], "good").await;
+        let answers = c.check_reads(&[(sql, 4000), (&scanned, 4000)]).await;
         assert_eq!(answers[0], answers[1], "{sql}");
     }
     c.state.settings.optimizer = Switches::stored("min_max_seek=off,loose_index_scan=off");
@@ -143,11 +125,11 @@ async fn a_locking_read_searches_for_all_conditions_on_a_column() {
         c.ok(&format!("REPLACE INTO t {rows}")).await;
         let matches = format!("SELECT 1 FROM x WHERE {conditions} AND x.b >= t.id");
         let update = format!("UPDATE t SET is_alone = 1 WHERE NOT EXISTS ({matches})");
-        check(&mut c, &[(&update, 51)], "no").await;
+        c.check_reads(&[(&update, 51)]).await;
         assert_eq!(c.ok("SELECT id FROM t WHERE NOT is_alone").await, "1", "{conditions}");
     }
     let listed = "SELECT id FROM x WHERE a IN (1, 2) AND a > 1 FOR UPDATE";
-    assert_eq!(check(&mut c, &[(listed, 20)], "no").await[0].len(), 20);
+    assert_eq!(c.check_reads(&[(listed, 20)]).await[0].len(), 20);
 }
 
 #[tokio::test]

@@ -9,7 +9,8 @@ use sql_types::{Context, Error, Result, SqlMode, TimeZone, Type, Value, Warning}
 use underpin_sql_query::schema::{Statistics, Table, TableName};
 use underpin_sql_query::statistics::Effort;
 use underpin_sql_query::{
-    Environment, Outcome, Privilege, Relation, ResultColumn, Session, Settings, VariableScope,
+    Environment, Outcome, Privilege, Relation, ResultColumn, Session, Settings, TableWriter,
+    VariableScope,
 };
 
 pub struct Connection {
@@ -71,6 +72,24 @@ impl Connection {
     /// Returns the number of a statement's error, or 0.
     pub async fn code(&mut self, sql: &str) -> u16 {
         self.run(sql, &[]).await.err().map_or(0, |error| error.code)
+    }
+
+    /// Checks that each statement reads at most so many rows, and returns the answers.
+    pub async fn check_reads(&mut self, cases: &[(&str, u64)]) -> Vec<Vec<String>> {
+        let (mut answers, mut faults) = (Vec::new(), String::new());
+        for (sql, most) in cases {
+            let Answer { mut rows, outcome, .. } = self.run(sql, &[]).await.unwrap();
+            if outcome.rows_examined > *most {
+                let plan = self.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
+                faults += &format!("\n{sql} read {} rows\n{plan}", outcome.rows_examined);
+            }
+            if !sql.contains("ORDER BY") {
+                rows.sort();
+            }
+            answers.push(rows);
+        }
+        assert!(faults.is_empty(), "with {} analyzed tables{faults}", self.state.statistics.len());
+        answers
     }
 
     pub fn table(&self, name: &str) -> Arc<Table> {
@@ -142,14 +161,11 @@ impl Connection {
 
     /// Collects the statistics of every table.
     pub async fn analyze(&mut self) {
-        let relations = Vec::from_iter(self.state.catalog.lock().unwrap().values().cloned());
-        for relation in relations {
-            let Relation::Table(table) = relation else { continue };
+        for table in self.state.tables() {
             let (context, transaction) =
                 (&mut Context::default(), &self.store.begin(self.isolation));
             let name = table.name.name.clone();
-            let writer =
-                underpin_sql_query::TableWriter::new(table, &mut self.state, context).unwrap();
+            let writer = TableWriter::new(table, &mut self.state, context).unwrap();
             let environment = Environment { session: &mut self.state, transaction, context };
             let analysis = writer.analyze(environment, Effort::Requested, &[]).await.unwrap();
             self.state.statistics.insert(name, Arc::new(analysis.statistics));
@@ -158,18 +174,22 @@ impl Connection {
 
     /// Checks that every index agrees with its table.
     pub async fn verify(&mut self) {
-        let relations: Vec<Relation> =
-            self.state.catalog.lock().unwrap().values().cloned().collect();
-        for relation in relations {
-            let Relation::Table(table) = relation else { continue };
+        for table in self.state.tables() {
             let (context, transaction) =
                 (&mut Context::default(), &self.store.begin(self.isolation));
-            let writer =
-                underpin_sql_query::TableWriter::new(table, &mut self.state, context).unwrap();
+            let writer = TableWriter::new(table, &mut self.state, context).unwrap();
             let faults =
                 writer.verify(Environment { session: &mut self.state, transaction, context });
             assert_eq!(faults.await.unwrap(), Vec::<String>::new());
         }
+    }
+}
+
+impl State {
+    fn tables(&self) -> Vec<Arc<Table>> {
+        let table =
+            |it: &Relation| if let Relation::Table(it) = it { Some(it.clone()) } else { None };
+        self.catalog.lock().unwrap().values().filter_map(table).collect()
     }
 }
 
@@ -191,12 +211,10 @@ impl Session for State {
     }
 
     fn children(&mut self, parent: &TableName) -> Vec<Arc<Table>> {
-        let catalog = self.catalog.lock().unwrap();
-        let tables = catalog.values().filter_map(|relation| match relation {
-            Relation::Table(table) => Some(table.clone()),
-            _ => None,
-        });
-        tables.filter(|table| table.foreign_keys.iter().any(|key| key.parent == *parent)).collect()
+        self.tables()
+            .into_iter()
+            .filter(|table| table.foreign_keys.iter().any(|key| key.parent == *parent))
+            .collect()
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {

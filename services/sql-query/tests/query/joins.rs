@@ -27,8 +27,7 @@ pub async fn shop() -> Connection {
 #[tokio::test]
 async fn the_selective_side_drives_the_other() {
     let mut c = shop().await;
-    let mut faults = Vec::new();
-    for (sql, most) in [
+    let cases = [
         ("SELECT * FROM c WHERE id = 50 AND id IN (SELECT c FROM o WHERE n > 0)", 2),
         ("SELECT * FROM o WHERE id = 50 AND id IN (SELECT c FROM old WHERE n > 0)", 2),
         ("SELECT * FROM c WHERE EXISTS (SELECT 1 FROM o WHERE o.c = c.id AND rare = 1)", 18),
@@ -71,14 +70,8 @@ async fn the_selective_side_drives_the_other() {
             "SELECT * FROM c LEFT JOIN (SELECT c, SUM(n) FROM o GROUP BY c) d ON d.c = id WHERE id = 5",
             11,
         ),
-    ] {
-        let read = c.run(sql, &[]).await.unwrap().outcome.rows_examined;
-        if read > most {
-            let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
-            faults.push(format!("{sql} read {read} rows, not {most}:\n{plan}"));
-        }
-    }
-    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    ];
+    c.check_reads(&cases).await;
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ async fn indexes_bound_the_rows_that_are_read() {
     c.ok("CREATE VIEW v (x, y) AS SELECT id, n + 1 FROM t").await;
     c.ok("CREATE TABLE e (id BIGINT PRIMARY KEY, state ENUM('new','old'), KEY (state))").await;
     c.ok("INSERT INTO e VALUES (1, 'new'), (2, 'old'), (3, 'old')").await;
-    for (sql, most) in [
+    let cases = [
         ("SELECT * FROM t WHERE id = '5'", 1),
         ("SELECT * FROM t WHERE id BETWEEN 5 AND 14", 10),
         ("SELECT * FROM t WHERE k IN (1, 2)", 20),
@@ -47,10 +47,8 @@ async fn indexes_bound_the_rows_that_are_read() {
         ("SELECT COUNT(*) FROM t a WHERE EXISTS (SELECT 1 FROM t b WHERE b.n = a.n + 1)", 2000),
         ("UPDATE t SET n = 0 WHERE s = 's1'", 1),
         ("DELETE FROM t ORDER BY id LIMIT 2", 2),
-    ] {
-        let read = c.run(sql, &[]).await.unwrap().outcome.rows_examined;
-        assert!(read <= most, "{sql} read {read} rows");
-    }
+    ];
+    c.check_reads(&cases).await;
 }
 
 #[tokio::test]

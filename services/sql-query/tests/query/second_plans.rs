@@ -9,15 +9,11 @@ use crate::joins::shop;
 
 /// Checks that each statement reads at most so many rows, and that its plan has a text.
 async fn check(c: &mut Connection, cases: &[(&str, u64, &str)]) {
-    let mut faults = Vec::new();
-    for (sql, most, shown) in cases {
+    for &(sql, most, shown) in cases {
         let plan = c.ok(&format!("EXPLAIN FORMAT=TREE {sql}")).await;
-        let read = c.run(sql, &[]).await.unwrap().outcome.rows_examined;
-        if read > *most || !plan.contains(shown) {
-            faults.push(format!("{sql} read {read} rows; expected {most} and `{shown}`:\n{plan}"));
-        }
+        assert!(plan.contains(shown), "the plan of {sql} lacks `{shown}`:\n{plan}");
+        c.check_reads(&[(sql, most)]).await;
     }
-    assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
 #[tokio::test]

@@ -91,8 +91,7 @@ pub(in crate::exec) fn announce<'r>(
     conditions.retain(|it| !it.waits && !it.volatile);
 
     // A row that raises anything is left to the scan.
-    let (trial, mut values, mut count) = (run.trial_context(), Vec::new(), 0);
-    let own = std::mem::replace(run.cx, trial);
+    let (own, mut values, mut count) = (run.begin_trial(), Vec::new(), 0);
     for row in rows {
         count += 1;
         let is_loaded = row.whole && row.load(scan, run).is_ok();

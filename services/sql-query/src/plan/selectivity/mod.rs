@@ -14,8 +14,7 @@ use sql_types::work::report;
 use sql_types::{Type, Value, key};
 
 use super::Slots;
-use crate::ir::logical::Stored;
-use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot};
+use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot, Stored};
 use crate::layout::{Layout, PRIMARY, Part};
 use crate::schema::Statistics;
 use crate::schema::distribution::{Distribution, Key, Limit};
