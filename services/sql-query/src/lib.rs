@@ -1,11 +1,23 @@
 //! The parser, planner and executor of SQL, with MySQL's semantics.
 //!
-//! A statement passes through four stages:
+//! The modules are layers, which `cargo xtask tidy` enforces. Each uses only those listed before it.
 //!
-//! 1. [`syntax`] parses its bytes.
-//! 2. `bind` resolves names, checks privileges and gives every expression a type.
-//! 3. `plan` chooses the order of joins and the indexes, and yields a tree of operators.
-//! 4. `exec` pulls rows through that tree, and `write` changes rows and their index entries.
+//! | modules | what they do |
+//! | --- | --- |
+//! | `stack`, `errors`, [`syntax`] | parse a statement's bytes |
+//! | [`schema`], `values`, [`revision`], `fulltext`, [`layout`] | define tables and their stored form |
+//! | [`topics`], `settings`, `programs`, `session` | say what a statement needs from its connection |
+//! | `ir`, `indexed`, [`narrow`] | hold the expressions and operators that all stages share, and checks |
+//! | `plan` | chooses the order of joins and the indexes, and yields a tree of operators |
+//! | `bind` | resolves names, checks privileges, assigns types, and has each subquery planned |
+//! | `exec`, [`statistics`] | pull rows through the tree, and sample tables |
+//! | `write`, `dml` | change rows and index entries, and bind the statements that do so |
+//! | `statement`, [`partition`] | are the entry points, with EXPLAIN |
+//!
+//! A new **function** is one entry in a table of `sql_types` (`src/functions`), and needs
+//! `bind/call.rs` only if it skips arguments or has other special rules. A new **join operator** is
+//! a variant in `ir/operator.rs`, which `plan/steps.rs` estimates, `plan/join.rs` builds, `open` in
+//! `exec/mod.rs` gives a cursor, and `statement/explain.rs` describes.
 //!
 //! Operators do not pass rows to each other. A running statement has one array of *slots*, and
 //! every column of every table reference has its own slot. A scan writes the current row into its

@@ -11,7 +11,7 @@ struct Layered {
     layers: &'static [&'static str],
 }
 
-const FOLDERS: [Layered; 6] = [
+const FOLDERS: [Layered; 7] = [
     Layered {
         root: "crates/state/src/",
         prefix: "crate::",
@@ -108,6 +108,35 @@ const FOLDERS: [Layered; 6] = [
             "password",
             "preflight",
             "supervisor",
+        ],
+    },
+    Layered {
+        root: "services/sql-query/src/",
+        prefix: "crate::",
+        layers: &[
+            "stack",
+            "errors",
+            "syntax",
+            "schema",
+            "values",
+            "revision",
+            "fulltext",
+            "layout",
+            "topics",
+            "settings",
+            "programs",
+            "session",
+            "ir",
+            "indexed",
+            "narrow",
+            "plan",
+            "bind",
+            "exec",
+            "statistics",
+            "write",
+            "dml",
+            "statement",
+            "partition",
         ],
     },
     Layered {

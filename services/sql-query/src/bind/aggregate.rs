@@ -103,7 +103,7 @@ impl<'a> Binder<'a> {
         // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
         if !distinct && call.over.is_none() {
             args = super::branches::branches_for_call(&name, &aggregate.ty, args);
-            args = super::date_readings::dates_for_call(&name, args);
+            args = super::date_coercion::dates_for_call(&name, args);
         }
         Ok(AggregateCall { name, aggregate, args, distinct, order, slot: 0 })
     }

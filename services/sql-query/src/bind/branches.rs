@@ -9,8 +9,8 @@
 
 use sql_types::{Cast, Coercibility, Context, DateReading, Function, Kind, Type};
 
-use super::date_readings::is_null_if_of_date;
-use super::readings::{Reading, reading};
+use super::coercion::{Coercion, coercion};
+use super::date_coercion::is_null_if_of_date;
 use crate::ir::{Expr, Op, PADDED};
 
 /// Makes the arguments of a call deliver what it reads.
@@ -18,12 +18,12 @@ pub(super) fn branches_for_call(name: &str, result: &Type, args: Vec<Expr>) -> V
     if !args.iter().any(has_branches) {
         return args;
     }
-    let read = |(at, arg): (usize, &Expr)| deliver(arg.clone(), reading(name, at, result, &args));
+    let read = |(at, arg): (usize, &Expr)| deliver(arg.clone(), coercion(name, at, result, &args));
     args.iter().enumerate().map(read).collect()
 }
 
 pub(super) fn for_condition(operand: Expr) -> Expr {
-    deliver(operand, Reading::Number)
+    deliver(operand, Coercion::Number)
 }
 
 fn has_branches(operand: &Expr) -> bool {
@@ -32,32 +32,34 @@ fn has_branches(operand: &Expr) -> bool {
         || matches!(operand.as_call(), Some(("greatest" | "least" | "nullif", _)))
 }
 
-pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
-    let is_affected = match reading {
-        Reading::Converted => false,
-        Reading::Double | Reading::Operand | Reading::Number => operand.ty.is_string(),
-        Reading::Integer | Reading::Decimal | Reading::Date => may_differ(&operand.ty),
-        Reading::Text => may_differ(&operand.ty) && !operand.ty.is_string(),
+pub(super) fn deliver(operand: Expr, coercion: Coercion) -> Expr {
+    let is_affected = match coercion {
+        Coercion::Converted => false,
+        Coercion::Double | Coercion::Operand | Coercion::Number => operand.ty.is_string(),
+        Coercion::Integer | Coercion::Decimal | Coercion::Date => may_differ(&operand.ty),
+        Coercion::Text => may_differ(&operand.ty) && !operand.ty.is_string(),
     };
     if !is_affected {
         return operand;
     }
     let branches = |is_result: &dyn Fn(usize) -> bool| {
         let args = operand.args.iter().enumerate();
-        args.map(|(at, arg)| if is_result(at) { unconverted(arg, reading) } else { arg.clone() })
+        args.map(|(at, arg)| if is_result(at) { unconverted(arg, coercion) } else { arg.clone() })
             .collect()
     };
-    let is_number = matches!(reading, Reading::Double | Reading::Decimal | Reading::Integer);
+    let is_number = matches!(coercion, Coercion::Double | Coercion::Decimal | Coercion::Integer);
     match &operand.op {
         Op::Case => Expr::new(Op::Case, branches(&|at| operand.is_result(at)), operand.ty.clone()),
-        Op::Coalesce if (is_number || reading == Reading::Number) && operand.ty.is_text() => {
-            number_part(operand, reading)
+        Op::Coalesce if (is_number || coercion == Coercion::Number) && operand.ty.is_text() => {
+            number_part(operand, coercion)
         }
         // The count of LPAD, for example, never becomes text.
-        Op::ValidText if reading == Reading::Integer => deliver(operand.args[0].clone(), reading),
+        Op::ValidText if coercion == Coercion::Integer => {
+            deliver(operand.args[0].clone(), coercion)
+        }
         // For a decimal or a date, ELT parses its text.
         Op::Call(name, function)
-            if name == "elt" && !matches!(reading, Reading::Decimal | Reading::Date) =>
+            if name == "elt" && !matches!(coercion, Coercion::Decimal | Coercion::Date) =>
         {
             let call = Op::Call(name.clone(), function.unconverted_elt());
             Expr::new(call, branches(&|at| at > 0), operand.ty.clone())
@@ -68,8 +70,8 @@ pub(super) fn deliver(operand: Expr, reading: Reading) -> Expr {
 }
 
 /// Cuts off what follows the number in a text.
-fn number_part(text: Expr, reading: Reading) -> Expr {
-    let name = if reading == Reading::Integer { "integer part" } else { "number part" };
+fn number_part(text: Expr, coercion: Coercion) -> Expr {
+    let name = if coercion == Coercion::Integer { "integer part" } else { "number part" };
     let function = Function::resolve(name, &[text.ty.clone().into()], &Context::default());
     let Ok(function) = function else { return text };
     let ty = text.ty.clone();
@@ -81,41 +83,41 @@ fn may_differ(ty: &Type) -> bool {
     ty.is_string() || matches!(ty.kind, Kind::Float | Kind::Double)
 }
 
-fn unconverted(branch: &Expr, reading: Reading) -> Expr {
-    let is_unwrapped = |own: &Expr| match reading {
+fn unconverted(branch: &Expr, coercion: Coercion) -> Expr {
+    let is_unwrapped = |own: &Expr| match coercion {
         // A computed FLOAT shows the digits of a DOUBLE.
-        Reading::Text if own.ty.kind == Kind::Float && own.as_call().is_none() => {
+        Coercion::Text if own.ty.kind == Kind::Float && own.as_call().is_none() => {
             own.as_slot().is_some() && own.ty.coercibility == Coercibility::Implicit
         }
         // The text of a BIT is its bytes.
-        Reading::Text => own.ty.is_numeric(),
+        Coercion::Text => own.ty.is_numeric(),
         // An ENUM has lost its index if it comes from a subquery or from ANY_VALUE.
         _ if own.ty.labels.is_some() => !matches!(own.op, Op::Scalar(..) | Op::AnyValue),
         _ => !own.ty.is_string() || own.as_constant().is_some() || has_branches(own),
     };
     let own = match (&branch.op, &branch.args[..]) {
         (Op::Convert, [own]) if own.is_padded() => own,
-        (Op::Convert, [own]) if own.ty.kind == Kind::Json => match reading {
-            Reading::Converted | Reading::Date | Reading::Text => branch,
-            Reading::Number => return own.clone().converted(&Type::double()),
+        (Op::Convert, [own]) if own.ty.kind == Kind::Json => match coercion {
+            Coercion::Converted | Coercion::Date | Coercion::Text => branch,
+            Coercion::Number => return own.clone().converted(&Type::double()),
             _ => own,
         },
         (Op::Convert, [own]) if is_unwrapped(own) => own,
         _ => branch,
     };
-    match reading {
+    match coercion {
         // The string of a column may be longer than that of the conditional's type.
-        Reading::Text if own.ty.is_real() && own.ty.coercibility == Coercibility::Implicit => {
+        Coercion::Text if own.ty.is_real() && own.ty.coercibility == Coercibility::Implicit => {
             written(own.clone())
         }
-        Reading::Text if !matches!(own.op, Op::Convert) => as_text(own.clone()),
-        _ => deliver(if own.is_padded() { own.args[0].clone() } else { own.clone() }, reading),
+        Coercion::Text if !matches!(own.op, Op::Convert) => as_text(own.clone()),
+        _ => deliver(if own.is_padded() { own.args[0].clone() } else { own.clone() }, coercion),
     }
 }
 
 /// Prepares a value that becomes text. A number keeps the digits that its column shows.
 pub(super) fn as_text(value: Expr) -> Expr {
-    let value = deliver(value, Reading::Text);
+    let value = deliver(value, Coercion::Text);
     if value.ty.pads_numbers() { written(value) } else { value }
 }
 

@@ -7,10 +7,10 @@ use sql_types::{
 use super::Binder;
 use super::branches::{as_key, branches_for_call, deliver, for_condition};
 use super::charsets::{require_text, unmix};
-use super::date_readings::date_for_cast;
+use super::coercion::cast_coercion;
+use super::date_coercion::date_for_cast;
 use super::expression::{column_path, without_json};
 use super::operands::{field_operands, known_value, lenient_dates};
-use super::readings::cast_reading;
 use super::scope::Field;
 use super::variables::read_for_call;
 use crate::ir::{Expr, Op};
@@ -223,8 +223,8 @@ impl<'a> Binder<'a> {
         }
         let ty = function.ty.clone();
         self.record_conversion("cast", &value, &ty);
-        let reading = cast_reading(&value, &ty);
-        let value = date_for_cast(deliver(value, reading), &ty);
+        let coercion = cast_coercion(&value, &ty);
+        let value = date_for_cast(deliver(value, coercion), &ty);
         Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
     }
 

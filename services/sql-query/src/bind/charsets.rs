@@ -44,7 +44,7 @@ pub(super) fn unmix(operation: &str, operands: Vec<Expr>) -> Result<Vec<Expr>> {
 /// Lets the collation of the first string win over those of the others, as it does in FIELD.
 pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
     let Some(first) = operands.first().map(|it| it.ty.clone()) else { return Ok(operands) };
-    if !operands.iter().any(|it| is_rival(&it.ty, &first)) {
+    if !operands.iter().any(|it| competes(&it.ty, &first)) {
         return Ok(operands);
     }
     let rank = |(at, operand): (usize, Expr)| -> Result<Expr> {
@@ -60,7 +60,7 @@ pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
 }
 
 /// Returns whether a string's collation could win over that of `first` in a comparison.
-pub(super) fn is_rival(other: &Type, first: &Type) -> bool {
+pub(super) fn competes(other: &Type, first: &Type) -> bool {
     first.is_string()
         && other.is_string()
         && other.collation != first.collation

@@ -7,11 +7,11 @@ use sql_types::{Comparator, Error, Kind, Result, Type};
 use super::Binder;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
-use super::date_readings::{dates_for_call, dates_without_nulls};
+use super::coercion::Coercion;
+use super::date_coercion::{dates_for_call, dates_without_nulls};
 use super::expression::wrong_width;
 use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
-use super::readings::Reading;
 use super::wide::list_comparator;
 use crate::ir::{
     Alternatives, Block, CacheId, Comparison, Expr, InList, Item, Joinable, Limit, Membership, Op,
@@ -105,7 +105,7 @@ impl<'a> Binder<'a> {
             values = left.split_off(1);
         }
         if left.len() == 1 && values.iter().all(|value| value.ty.is_numeric()) {
-            left = left.into_iter().map(|value| deliver(value, Reading::Double)).collect();
+            left = left.into_iter().map(|value| deliver(value, Coercion::Double)).collect();
         }
         for (value, item) in left.iter_mut().zip(&values) {
             *value = dates_for_call("in", vec![value.clone(), item.clone()]).swap_remove(0);

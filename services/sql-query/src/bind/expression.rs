@@ -1,7 +1,5 @@
 //! Binds expressions.
 
-use std::sync::Arc;
-
 use sql_types::work::spend;
 use sql_types::{Collation, Error, Kind, Result, Type};
 
@@ -90,7 +88,9 @@ impl<'a> Binder<'a> {
                 Ok(parts.collect::<Result<Vec<_>>>()?.concat())
             }
             ast::Expr::Subquery(query) => {
-                let subquery = self.subquery(query)?;
+                self.privileges.session("a subquery")?;
+                let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
+                let subquery = self.plan_subquery(block, Alternatives::default(), dependencies);
                 // MySQL replaces a subquery without tables by its expression.
                 let is_bare =
                     matches!(&query.body, QueryBody::Select(it) if it.from.iter().all(is_dual));
@@ -106,12 +106,6 @@ impl<'a> Binder<'a> {
             }
             _ => Ok(vec![self.expression(expr)?]),
         }
-    }
-
-    pub(super) fn subquery(&mut self, query: &'a ast::Query) -> Result<Arc<Subquery>> {
-        self.privileges.session("a subquery")?;
-        let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
-        Ok(self.plan_subquery(block, Alternatives::default(), dependencies))
     }
 
     fn case(&mut self, case: &'a ast::Case) -> Result<Expr> {

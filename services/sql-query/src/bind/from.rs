@@ -72,13 +72,12 @@ impl<'a> Binder<'a> {
             JoinCondition::None => None,
         };
         let mut fields = self.scope().fields.split_off(start);
-        let mut right_fields = fields.split_off(middle - start);
+        let mut other_fields = fields.split_off(middle - start);
         let (mut joined, mut other) = (left, right);
         if kind == JoinKind::Right {
             std::mem::swap(&mut joined, &mut other);
-            std::mem::swap(&mut fields, &mut right_fields);
+            std::mem::swap(&mut fields, &mut other_fields);
         }
-        let (mut fields, mut other_fields) = (fields, right_fields);
         if let Some(names) = &common {
             conditions = self.merge_columns(names, &mut fields, &mut other_fields)?;
         }
@@ -168,12 +167,8 @@ fn pad(column: &mut Expr, inner: &Joined, matched: usize) {
     *column = match column.as_slot() {
         Some(slot) if inner.owns(slot) => nullable,
         _ => {
-            let ty = nullable.ty.clone();
-            Expr::new(
-                Op::Case,
-                vec![Expr::slot(matched, Type::boolean()), nullable, Expr::null()],
-                ty,
-            )
+            let (ty, matched) = (nullable.ty.clone(), Expr::slot(matched, Type::boolean()));
+            Expr::new(Op::Case, vec![matched, nullable, Expr::null()], ty)
         }
     };
 }

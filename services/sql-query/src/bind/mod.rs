@@ -8,12 +8,13 @@ mod aggregate;
 pub(crate) mod assignment;
 mod branches;
 mod call;
-mod calls_seen;
+mod call_log;
 mod charsets;
+mod coercion;
 mod compare;
 mod convertible;
 mod cte;
-mod date_readings;
+mod date_coercion;
 mod expression;
 mod folding;
 mod forms;
@@ -27,7 +28,6 @@ pub(crate) mod partition;
 pub(crate) mod privileges;
 mod programs;
 mod query;
-mod readings;
 pub(crate) mod row;
 pub(crate) mod scope;
 mod search;
@@ -54,16 +54,15 @@ use crate::syntax::{Call, too_deep, tree};
 use cte::Ctes;
 use privileges::NamedInView;
 use privileges::Privileges;
-use scope::{Scope, Scopes};
+use scope::{Clause, Scope, Scopes};
 use table::Targets;
 
 pub(crate) use assignment::{bulk_rows, copied_form};
-pub use calls_seen::BoundCall;
+pub use call_log::BoundCall;
 pub(crate) use literal::parameter_type;
 pub use programs::native_name;
 pub(crate) use programs::{result_type, returned_form};
 pub(crate) use query::different_widths;
-pub(crate) use scope::Clause;
 pub(crate) use variables::sent_type;
 pub use view::{expand_stored_view, expand_view, restate_view};
 
@@ -290,7 +289,7 @@ impl<'a> Binder<'a> {
         mut alternatives: Alternatives,
         dependencies: Dependencies,
     ) -> Arc<Subquery> {
-        alternatives.is_remembered = self.may_rewrite(&dependencies)
+        alternatives.is_memoized = self.may_rewrite(&dependencies)
             && !dependencies.outer.is_empty()
             && self.bindings.slots.switches.subquery_to_derived
             && !self.bindings.reads_variables;

@@ -7,9 +7,9 @@ use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type, Value};
 use super::Binder;
 use super::branches::deliver;
 use super::charsets::{prefer_first, unmix};
+use super::coercion::Coercion;
 use super::expression::without_json;
 use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
-use super::readings::Reading;
 use super::scope::Clause;
 use crate::ir::{Comparison, Expr, Op};
 
@@ -138,7 +138,7 @@ impl Binder<'_> {
     pub(super) fn null_if(&mut self, a: Expr, b: Expr) -> Result<Expr> {
         let is_year =
             |value, column: &Expr| column.ty.kind == Kind::Year && adapts(value, column, self.cx);
-        if super::date_readings::is_compared_otherwise(&[a.clone(), b.clone()]) && !a.volatile {
+        if super::date_coercion::is_compared_otherwise(&[a.clone(), b.clone()]) && !a.volatile {
             let test = self.adapted_comparison("=", vec![a.clone(), b])?;
             let ty = a.ty.clone().with_nullable(true);
             let same_if_equal = Expr::new(Op::Case, vec![test, a.clone(), Expr::null()], ty);
@@ -282,7 +282,7 @@ pub(super) fn field_operands(operands: Vec<Expr>, cx: &Context) -> Result<Vec<Ex
             _ => return operand,
         };
         let nullable = operand.ty.nullable;
-        let operand = if has_number { deliver(operand, Reading::Double) } else { operand };
+        let operand = if has_number { deliver(operand, Coercion::Double) } else { operand };
         operand.converted(&Type { nullable, coercibility: Coercibility::Numeric, ..to })
     };
     prefer_first(without_json(operands.into_iter().enumerate().map(convert).collect()))
@@ -296,7 +296,7 @@ pub(super) fn is_number(ty: &Type) -> bool {
 /// A constant string that is compared with a date must be one. A computed string, such as
 /// `COALESCE(d, '')`, is read as leniently as a column.
 pub(super) fn lenient_dates(name: &str, operands: Vec<Expr>) -> Vec<Expr> {
-    if !super::readings::compares(name) || !operands.iter().any(|it| it.ty.has_date()) {
+    if !super::coercion::compares(name) || !operands.iter().any(|it| it.ty.has_date()) {
         return operands;
     }
     let lenient = |operand: Expr| {

@@ -87,16 +87,10 @@ impl Field {
 
 /// Where the expression that is being bound stands in its clause. If only AND, OR and NOT lie above
 /// an expression, it has the truth value with which it helps a row to pass.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Position {
     pub own: Option<bool>,
     pub operands: Option<bool>,
-}
-
-impl Default for Position {
-    fn default() -> Position {
-        Position { own: None, operands: Some(true) }
-    }
 }
 
 impl Position {
@@ -135,7 +129,7 @@ pub(crate) struct Scope<'a> {
 
 impl Scope<'_> {
     pub fn new(clause: Clause) -> Self {
-        Scope { clause, ..Scope::default() }
+        Scope { clause, position: Position { own: None, operands: Some(true) }, ..Scope::default() }
     }
 
     /// Returns a select item for use in another clause.

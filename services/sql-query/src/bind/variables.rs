@@ -9,8 +9,8 @@
 use sql_types::{Coercibility, Kind, Result, Type};
 
 use super::Binder;
+use super::coercion::text_arguments;
 use super::expression::without_labels;
-use super::readings::text_arguments;
 use crate::ir::{Expr, Op, is_changing_number};
 use crate::values::variable_type;
 

@@ -8,8 +8,8 @@ use sql_types::{Coercibility, Comparator, Kind, Result, Type};
 
 use super::Binder;
 use super::branches::deliver;
+use super::coercion::{Coercion, compares};
 use super::late::{is_column, is_late};
-use super::readings::{Reading, compares};
 use crate::ir::Expr;
 
 /// Every decimal number of this many digits has a double of its own.
@@ -55,7 +55,7 @@ impl Binder<'_> {
         };
         let double = |text: &Expr| {
             let ty = Type::double().with_nullable(text.ty.nullable);
-            deliver(text.clone(), Reading::Double).converted(&ty)
+            deliver(text.clone(), Coercion::Double).converted(&ty)
         };
         for other in others.iter_mut().filter(|other| needs_double(first, other)) {
             *other = double(other);

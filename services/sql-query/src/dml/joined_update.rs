@@ -20,10 +20,10 @@ pub(super) fn hazards<'a>(from: &Joined, updated: impl Iterator<Item = Updated<'
                 changes((table, first, &assignments[..at]), slot)
                     || others.iter().any(|other| changes(**other, slot))
             };
-            let has_rival = others.iter().any(|(other, _, theirs)| {
+            let is_assigned_twice = others.iter().any(|(other, _, theirs)| {
                 other.id == table.id && theirs.iter().any(|it| it.column == *column)
             });
-            if has_rival || value.as_ref().is_some_and(|value| value.reads(is_changed)) {
+            if is_assigned_twice || value.as_ref().is_some_and(|value| value.reads(is_changed)) {
                 found.push(Call::AssignedValue);
             }
         }

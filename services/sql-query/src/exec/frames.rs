@@ -6,7 +6,7 @@
 //! added at most twice, however wide the frame is, and no aggregate needs an inverse.
 //!
 //! Floating-point sums depend on the order of their terms, and MySQL adds each frame from its first
-//! row. So do we, up to a width at which that stays affordable.
+//! row. So do we, for frames of up to 2,048 rows.
 
 use std::ops::Range;
 
@@ -15,9 +15,9 @@ use sql_types::{Accumulator, Aggregate, Merging, Result, Value};
 use super::Run;
 use super::pages::PagedRows;
 
-/// The widest frame that is added up anew, if merging is exact and if it rounds differently.
-const ANEW_ROWS_MAX: usize = 8;
-const ANEW_ROUNDED_ROWS_MAX: usize = 2048;
+/// The widest frame that is added up from its first row, if merging is exact and if it rounds differently.
+const RECOMPUTED_ROWS_MAX: usize = 8;
+const RECOMPUTED_ROUNDED_ROWS_MAX: usize = 2048;
 
 pub(super) struct SlidingAggregate<'p> {
     aggregate: &'p Aggregate,
@@ -45,8 +45,8 @@ impl<'p> SlidingAggregate<'p> {
         let first = middle - self.front.as_ref().map_or(0, PagedRows::len);
         let is_usable = (first..=middle).contains(&frame.start) && end <= frame.end;
         let is_short = match self.aggregate.merging() {
-            Merging::Exact => frame.len() <= ANEW_ROWS_MAX,
-            Merging::Rounded => frame.len() <= ANEW_ROUNDED_ROWS_MAX,
+            Merging::Exact => frame.len() <= RECOMPUTED_ROWS_MAX,
+            Merging::Rounded => frame.len() <= RECOMPUTED_ROUNDED_ROWS_MAX,
             Merging::Impossible => true,
         };
         if is_short && !(is_usable && frame.start == middle) {

@@ -8,27 +8,27 @@
 //! future only if it has to wait. A long scan passes its pages through one loop (`bulk`), or has
 //! the leaders of its shards do that (`fragment`).
 
+mod adaptive;
 mod aggregate;
 mod bulk;
-mod date_readings;
+mod date_coercion;
 mod eval;
 mod fold;
 mod fragment;
 mod frames;
+pub(crate) mod index_trial;
 mod join;
 mod json_table;
 mod key_sets;
 mod lookup;
 mod loose;
+mod memo;
 pub(crate) mod memory;
 mod outdated_offsets;
 mod pages;
 mod ranges;
 mod read_committed;
-mod remembered;
-pub(crate) mod rivals;
 mod scan;
-mod second_plans;
 mod sets;
 mod simple;
 mod sorted_file;
@@ -103,8 +103,8 @@ pub(crate) struct Run<'a> {
     folded: fold::Folded,
     kept: HashMap<CacheId, Value>,
     results: Cache<Option<Vec<Value>>>,
-    remembered: remembered::Remembered,
-    second_plans: second_plans::SecondPlans,
+    memo: memo::Memo,
+    adaptive: adaptive::Adaptive,
     sets: Cache<Arc<subquery::RowSet>>,
     tables: Cache<Arc<lookup::RowTable>>,
     /// The rows that the last round of each recursive query added.
@@ -170,8 +170,8 @@ impl<'a> Run<'a> {
             folded: fold::Folded::default(),
             kept: HashMap::new(),
             results: Cache(HashMap::new()),
-            remembered: remembered::Remembered::default(),
-            second_plans: second_plans::SecondPlans::default(),
+            memo: memo::Memo::default(),
+            adaptive: adaptive::Adaptive::default(),
             sets: Cache(HashMap::new()),
             tables: Cache(HashMap::new()),
             working: HashMap::new(),
@@ -428,9 +428,7 @@ fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
         }
         Operator::Lookup(lookup) => Box::new(lookup::LookupCursor::new(lookup)),
         Operator::Aggregate(aggregation) => Box::new(aggregate::AggregateCursor::new(aggregation)),
-        Operator::Decorrelated(plan) => {
-            Box::new(second_plans::DecorrelatedCursor { plan: Some(plan) })
-        }
+        Operator::Decorrelated(plan) => Box::new(adaptive::DecorrelatedCursor { plan: Some(plan) }),
         Operator::Window(window) => Box::new(window::WindowCursor::new(window)),
         Operator::Sort(sort) => Box::new(simple::Sorting { sort, sorted: None }),
         Operator::Distinct { input, keys, saved } => {

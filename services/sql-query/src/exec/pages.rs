@@ -61,11 +61,7 @@ impl PagedRows {
     }
 
     fn spill(&mut self) -> Result<()> {
-        let file = match (&mut self.file, &self.reservation.memory.directory) {
-            (Some(file), _) => file,
-            (none, Some(directory)) => none.insert(SpillFile::create(directory)?),
-            (None, None) => unreachable!("nothing spills without a directory"),
-        };
+        let file = SpillFile::get_or_create(&mut self.file, &self.reservation.memory)?;
         let mut page_end = 0;
         for row in self.tail.drain(..) {
             if file.end() >= page_end {

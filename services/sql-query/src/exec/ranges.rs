@@ -61,7 +61,7 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
         run.session.count_table_scan();
     }
     let mut spans = spans_of(&scan.layout, &scan.probes, run).await?;
-    if !scan.tactics.narrowings.is_empty() {
+    if !scan.options.narrowings.is_empty() {
         spans = Box::pin(narrowed(scan, spans, |_| true, run)).await;
     }
     let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
@@ -150,7 +150,7 @@ async fn narrowed(
     is_usable: fn(&Probe) -> bool,
     run: &mut Run<'_>,
 ) -> Vec<Span> {
-    for probes in &scan.tactics.narrowings {
+    for probes in &scan.options.narrowings {
         if probes.iter().all(is_usable)
             && let Some(allowed) = optional_spans(&scan.layout, probes, run).await
         {

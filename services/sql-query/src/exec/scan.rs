@@ -24,11 +24,11 @@ use sql_types::{Kind, Result};
 
 use super::bulk::BulkScan;
 use super::fragment::Reduction;
+use super::index_trial::{self, Intersection, Rest, Trial, row_span};
 use super::loose::LooseScan;
 use super::outdated_offsets::warn_of_outdated;
 use super::ranges::spans;
 use super::read_committed::RangeWalk;
-use super::rivals::{self, Intersection, Race, Rest, row_span};
 use super::text_search::Search;
 use super::{Advance, Next, Run};
 use crate::errors::store_error;
@@ -57,7 +57,7 @@ pub(super) struct ScanCursor<'p> {
     walk: Option<RangeWalk<'p>>,
     /// The full-text search that has named the rows to read.
     search: Option<Arc<Search>>,
-    race: Option<Box<Race>>,
+    trial: Option<Box<Trial>>,
     intersection: Option<Intersection>,
     loose: Option<Box<LooseScan<'p>>>,
     /// How many more entries lie within the offset, and so need no row.
@@ -81,7 +81,7 @@ impl<'p> ScanCursor<'p> {
             seen: None,
             walk: None,
             search: None,
-            race: None,
+            trial: None,
             intersection: None,
             loose: None,
             unfetched: 0,
@@ -107,13 +107,13 @@ impl<'p> ScanCursor<'p> {
             self.ready = batch::take(scan, &mut spans, how, run).await?;
         }
         // What a statement that writes while it reads sees of its own changes depends on the index.
-        let has_rivals =
-            !scan.tactics.rivals.is_empty() && run.interleaved.is_none() && !spans.is_empty();
-        if has_rivals && scan.lock.is_none() {
-            self.race = Some(Box::default());
-        } else if has_rivals
+        let has_alternatives =
+            !scan.options.alternatives.is_empty() && run.interleaved.is_none() && !spans.is_empty();
+        if has_alternatives && scan.lock.is_none() {
+            self.trial = Some(Box::default());
+        } else if has_alternatives
             && let Some(winner) =
-                Box::pin(rivals::settle(scan, &spans, self.reader.wanted, run)).await?
+                Box::pin(index_trial::settle(scan, &spans, self.reader.wanted, run)).await?
         {
             spans = winner.spans;
         }
@@ -156,13 +156,13 @@ impl<'p> ScanCursor<'p> {
         if rows_move || merges || has_several {
             self.seen = Some(HashSet::new());
         }
-        if scan.tactics.intersection.is_some() {
-            self.intersection = Box::pin(rivals::intersection(scan, run)).await?;
+        if scan.options.intersection.is_some() {
+            self.intersection = Box::pin(index_trial::intersection(scan, run)).await?;
         }
         // These rely on the values in index entries.
         if self.reader.locking.is_none() && !self.reader.verifies {
-            self.loose = scan.tactics.loose.map(|loose| Box::new(LooseScan::new(scan, loose)));
-            if let Some(limit) = scan.limit.as_ref().filter(|_| scan.tactics.skips_offset) {
+            self.loose = scan.options.loose.map(|loose| Box::new(LooseScan::new(scan, loose)));
+            if let Some(limit) = scan.limit.as_ref().filter(|_| scan.options.skips_offset) {
                 self.unfetched = usize::try_from(run.limit(limit)?.1).unwrap_or(usize::MAX);
             }
         }
@@ -181,17 +181,17 @@ impl<'p> ScanCursor<'p> {
     }
 
     fn take_long_range(&mut self) -> Option<(usize, sql_store::Scan)> {
-        // A rival that wins must be told at which key the scan stands.
-        let is_followed = self.race.is_none() || !self.scan.backward;
+        // An alternative that wins must be told at which key the scan stands.
+        let is_followed = self.trial.is_none() || !self.scan.backward;
         if is_followed && self.is_plain() { self.reader.take_long_range() } else { None }
     }
 
-    /// Reads on in the long range, unless a rival wins.
+    /// Reads on in the long range, unless an alternative wins.
     async fn fill_bulk(&mut self, run: &mut Run<'_>) -> Result<()> {
         let Some(bulk) = &mut self.bulk else { return Ok(()) };
-        if let Some((race, (rows, from))) = self.race.as_mut().zip(bulk.progress())
+        if let Some((trial, (rows, from))) = self.trial.as_mut().zip(bulk.progress())
             && let Some(rest) =
-                Box::pin(race.follow_from(from, (rows, rows), self.scan, run)).await?
+                Box::pin(trial.follow_from(from, (rows, rows), self.scan, run)).await?
         {
             self.bulk = None;
             self.go_on_with(rest);
@@ -209,17 +209,19 @@ impl<'p> ScanCursor<'p> {
     /// Reads some more rows into `ready` or `candidates`.
     async fn fetch(&mut self, run: &mut Run<'_>) -> Result<()> {
         let scan = self.scan;
-        if let Some(race) =
-            self.race.as_mut().filter(|_| self.reader.step == 0 && scan.tactics.rival_leads())
-            && let Some(rest) = Box::pin(race.lead(scan, run)).await?
+        if let Some(trial) = self
+            .trial
+            .as_mut()
+            .filter(|_| self.reader.step == 0 && scan.options.alternative_leads())
+            && let Some(rest) = Box::pin(trial.lead(scan, run)).await?
         {
             self.go_on_with(rest);
             return Ok(());
         }
         let (mut rows, were_points) = self.reader.read(run.transaction).await?;
         let is_last = self.reader.is_finished();
-        if let Some(race) = self.race.as_mut().filter(|_| !is_last)
-            && let Some(rest) = Box::pin(race.follow(&rows, scan, run)).await?
+        if let Some(trial) = self.trial.as_mut().filter(|_| !is_last)
+            && let Some(rest) = Box::pin(trial.follow(&rows, scan, run)).await?
         {
             self.go_on_with(rest);
             return Ok(());
@@ -230,7 +232,7 @@ impl<'p> ScanCursor<'p> {
         self.complete((rows, were_points), run.transaction).await
     }
 
-    /// Leaves the planned index for the rows that a rival has found.
+    /// Leaves the planned index for the rows that an alternative has found.
     fn go_on_with(&mut self, rest: Rest) {
         self.reader.clear();
         match rest {
@@ -245,7 +247,7 @@ impl<'p> ScanCursor<'p> {
         if let Some(intersection) = &self.intersection {
             entries.retain(|entry| intersection.keys.contains(&entry.key));
         }
-        if let Some(filter) = scan.tactics.entry_filter.as_ref().filter(|_| !self.reader.verifies) {
+        if let Some(filter) = scan.options.entry_filter.as_ref().filter(|_| !self.reader.verifies) {
             // An entry that causes a warning is kept, so that the check of its row reports it.
             let own = run.begin_trial();
             entries.retain(|entry| {

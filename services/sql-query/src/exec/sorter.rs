@@ -98,11 +98,7 @@ impl Sorter {
 
     fn spill(&mut self) -> Result<()> {
         self.sort()?;
-        let file = match (&mut self.file, &self.reservation.memory.directory) {
-            (Some(file), _) => file,
-            (none, Some(directory)) => none.insert(SpillFile::create(directory)?),
-            (None, None) => unreachable!("nothing spills without a directory"),
-        };
+        let file = SpillFile::get_or_create(&mut self.file, &self.reservation.memory)?;
         let start = file.end();
         self.rows.drain(..).try_for_each(|(key, values)| file.append(&key, &values))?;
         file.flush()?;

@@ -13,6 +13,8 @@ use bytes::{Buf, Bytes};
 use sql_types::work::spend;
 use sql_types::{Error, Result, Value, row};
 
+use super::memory::Memory;
+
 const RECORD_WORK: usize = 100;
 const WRITE_BYTES: usize = 256 << 10;
 /// A record is the lengths of its key and of its values, and then both.
@@ -29,6 +31,12 @@ impl SpillFile {
         std::fs::create_dir_all(directory).map_err(failure)?;
         let file = tempfile::tempfile_in(directory).map_err(failure)?;
         Ok(SpillFile { file: Arc::new(file), buffer: Vec::new(), written: 0 })
+    }
+
+    pub fn get_or_create<'f>(file: &'f mut Option<Self>, memory: &Memory) -> Result<&'f mut Self> {
+        let directory = memory.directory.as_ref().expect("nothing spills without a directory");
+        let opened = file.take().map_or_else(|| SpillFile::create(directory), Ok)?;
+        Ok(file.insert(opened))
     }
 
     /// Returns the offset of the next record.

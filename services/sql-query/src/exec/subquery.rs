@@ -137,7 +137,7 @@ impl Run<'_> {
             Op::Any(subquery, comparison, comparators) => {
                 if let Some(membership) = &subquery.alternatives.membership
                     && self.sets.get(subquery.id, &subquery.outer, &self.slots).is_none()
-                    && let lookups = self.remembered.lookups.entry(subquery.id).or_default()
+                    && let lookups = self.memo.lookups.entry(subquery.id).or_default()
                     && *lookups < membership.uses_max
                 {
                     *lookups += 1;
@@ -169,8 +169,8 @@ impl Run<'_> {
         if let Some(row) = known.filter(|_| may_reuse(subquery)) {
             return Ok(row.clone());
         }
-        let key = self.remembered_key(subquery);
-        if let Some(row) = key.as_ref().and_then(|key| self.remembered.rows.get(key)) {
+        let key = self.memo_key(subquery);
+        if let Some(row) = key.as_ref().and_then(|key| self.memo.rows.get(key)) {
             return Ok(row.clone());
         }
         let mut cursor = Cursor::new(&subquery.rows.node);
@@ -182,7 +182,7 @@ impl Run<'_> {
             }
         }
         if let Some(key) = key {
-            self.remember(key, &row)?;
+            self.memoize(key, &row)?;
         }
         self.results.0.insert(subquery.id, (self.save(&subquery.outer), row.clone()));
         Ok(row)

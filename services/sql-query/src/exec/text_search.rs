@@ -114,7 +114,7 @@ impl Search {
             return Ok(*rank);
         }
         let document = Document::read(texts, &self.query, &self.index.tokenizer)?;
-        let rank = self.judge(&document)?.unwrap_or(0.0);
+        let rank = self.relevance(&document)?.unwrap_or(0.0);
         *self.last() = (texts.to_vec(), rank);
         Ok(rank)
     }
@@ -142,7 +142,7 @@ impl Search {
         let total = search.table_rows(of, rows.len(), run).await?;
         search.weights = frequencies.into_iter().map(|rows| weight(rows, total)).collect();
         for (key, counts) in rows {
-            if let Some(rank) = search.judge(&counts)? {
+            if let Some(rank) = search.relevance(&counts)? {
                 search.ranks.insert(key, rank);
             }
             run.pause().await?;
@@ -150,7 +150,7 @@ impl Search {
         Ok(search)
     }
 
-    fn judge(&self, row: &dyn Evidence) -> Result<Option<f32>> {
+    fn relevance(&self, row: &dyn Evidence) -> Result<Option<f32>> {
         if !self.is_plain {
             return self.query.rank(row, &self.weights);
         }
@@ -224,7 +224,10 @@ impl Search {
                 run.pause().await?;
                 decoder.decode(&data, &mut row)?;
                 let texts = Vec::from_iter(index.columns.iter().map(|&at| row[at].clone()));
-                if self.judge(&Document::read(&texts, &self.query, &index.tokenizer)?)?.is_none() {
+                if self
+                    .relevance(&Document::read(&texts, &self.query, &index.tokenizer)?)?
+                    .is_none()
+                {
                     continue;
                 }
                 let texts = texts.iter().filter_map(Value::as_str);

@@ -14,7 +14,7 @@ pub(crate) struct Alternatives {
     /// If the planner has made this IN: the condition that decides if its rows raise anything.
     pub fallback: Option<Expr>,
     /// Whether its results are kept for other outer values than the last.
-    pub is_remembered: bool,
+    pub is_memoized: bool,
     /// Whether not even the last result is kept. A function may have effects although it is declared
     /// DETERMINISTIC, and MySQL runs a correlated subquery for each row.
     pub runs_for_each_row: bool,

@@ -31,7 +31,7 @@ pub(crate) struct Scan {
     pub lock: Option<Lock>,
     /// The query's limit, if it may end the scan early.
     pub limit: Option<Limit>,
-    pub tactics: Tactics,
+    pub options: ScanOptions,
     /// The estimated cost each time that it is opened.
     pub cost: f64,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Scan {
 pub(crate) struct Probe {
     /// The position in `Layout::indexes`.
     pub index: usize,
-    /// The values of the leading parts, which may go on into the primary key ([`key_parts`]).
+    /// The values of the leading parts, which may go on into the primary key (`key_parts`).
     pub equal: Vec<Choice>,
     /// The limits of the part after them.
     pub bounds: Vec<Bound>,
@@ -123,13 +123,13 @@ pub(crate) enum OnConflict {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Tactics {
+pub(crate) struct ScanOptions {
     /// Other sets of probes, each of which also finds all rows that match. The most promising
     /// comes first.
-    pub rivals: Vec<Vec<Probe>>,
-    /// A rival may read one entry for so many that the scan has read.
+    pub alternatives: Vec<Vec<Probe>>,
+    /// An alternative may read one entry for so many that the scan has read.
     pub pace: usize,
-    /// If the first rival is expected to win: how many entries it may read before the scan starts.
+    /// If the first alternative is expected to win: how many entries it may read before the scan starts.
     pub head_start: usize,
     /// More sets of probes in the scan's own index. Only the keys that all of them find are read.
     pub narrowings: Vec<Vec<Probe>>,
@@ -156,8 +156,8 @@ pub(crate) struct Loose {
     pub needs_last: bool,
 }
 
-impl Tactics {
-    pub fn rival_leads(&self) -> bool {
+impl ScanOptions {
+    pub fn alternative_leads(&self) -> bool {
         self.head_start > 0
     }
 }

@@ -8,7 +8,7 @@ use sql_types::{
 };
 
 use super::terms::{Origin, Term};
-use super::{Judged, Refusal, refuse, require};
+use super::{Checked, Refusal, refuse, require};
 use crate::schema::Column;
 
 /// Numbers of so many digits compare alike as doubles and as decimals.
@@ -19,7 +19,7 @@ const PRIVATE_PLANE: char = '\u{100000}';
 const UNFIT: [u16; 9] = [1048, 1264, 1265, 1292, 1366, 1406, 1441, 1690, 3140];
 
 /// Checks an assignment. What is not constant is checked for warnings when the statement has run.
-pub(super) fn store(term: &Term, column: &Column, cx: &Context) -> Judged<()> {
+pub(super) fn store(term: &Term, column: &Column, cx: &Context) -> Checked<()> {
     let (to, name) = (&column.ty, &column.name);
     if term.is_null() {
         let is_allowed = to.nullable || column.auto_increment.is_some();
@@ -73,7 +73,7 @@ fn is_storable(term: &Term, to: &Type) -> bool {
 }
 
 /// Checks a comparison of the first term with the others.
-pub(super) fn compare(name: &str, terms: &[Term], cx: &Context) -> Judged<()> {
+pub(super) fn compare(name: &str, terms: &[Term], cx: &Context) -> Checked<()> {
     let mut operands = Vec::from_iter(terms);
     if matches!(terms, [left, right] if left.constant.is_some() && right.constant.is_none()) {
         operands.reverse();
@@ -128,7 +128,7 @@ pub(super) fn compare(name: &str, terms: &[Term], cx: &Context) -> Judged<()> {
 }
 
 /// MariaDB keeps the backslash as the escape character under `NO_BACKSLASH_ESCAPES`.
-pub(super) fn like(subject: &Term, pattern: &Term, cx: &Context) -> Judged<()> {
+pub(super) fn like(subject: &Term, pattern: &Term, cx: &Context) -> Checked<()> {
     let escapes = !cx.mode.has(SqlMode::NO_BACKSLASH_ESCAPES);
     let is_plain = |text: &str| !text.contains('\\') || escapes && !text.ends_with('\\');
     let is_certain = subject.is_column()
@@ -162,7 +162,7 @@ fn is_convertible(term: &Term, to: Charset) -> bool {
 
 /// A TIMESTAMP is handled as an instant or as a local time, depending on the server and the index.
 /// `is_compared` says that a time which the clocks skip matters too.
-fn check_instant(local: DateTime, is_compared: bool, cx: &Context) -> Judged<()> {
+fn check_instant(local: DateTime, is_compared: bool, cx: &Context) -> Checked<()> {
     if local.is_zero() {
         return Ok(());
     }
@@ -301,7 +301,7 @@ pub(super) fn strict(cx: &Context) -> Context {
 }
 
 /// Servers store different substitutes for a value that does not fit.
-pub(super) fn unfit<T>(error: Error) -> Judged<T> {
+pub(super) fn unfit<T>(error: Error) -> Checked<T> {
     if !UNFIT.contains(&error.code) {
         return Err(Refusal::Failed(error));
     }

@@ -68,7 +68,7 @@ enum Refusal {
     Failed(Error),
 }
 
-type Judged<T> = std::result::Result<T, Refusal>;
+type Checked<T> = std::result::Result<T, Refusal>;
 
 impl From<Error> for Refusal {
     fn from(error: Error) -> Refusal {
@@ -76,11 +76,11 @@ impl From<Error> for Refusal {
     }
 }
 
-fn refuse<T>(reason: impl Into<String>) -> Judged<T> {
+fn refuse<T>(reason: impl Into<String>) -> Checked<T> {
     Err(Refusal::DependsOn(reason.into()))
 }
 
-fn require(holds: bool, reason: &str) -> Judged<()> {
+fn require(holds: bool, reason: &str) -> Checked<()> {
     if holds { Ok(()) } else { refuse(reason) }
 }
 
@@ -88,15 +88,15 @@ const ORDER: &str = "the order of a query's rows";
 const ONE_TABLE: &str = "how the source runs more than a search of one table";
 const LIMIT: &str = "the rows that LIMIT chooses";
 
-/// Judges a statement that has been planned. A query is judged as that of CREATE TABLE … SELECT.
-pub(crate) fn judge(body: &Body, inputs: Inputs) -> Result<Verdict> {
-    let judged = match body {
+/// Checks a statement that has been planned. A query is checked as that of CREATE TABLE … SELECT.
+pub(crate) fn check(body: &Body, inputs: Inputs) -> Result<Verdict> {
+    let checked = match body {
         Body::Insert(insert) => inputs.insert(insert),
         Body::Change(change) => inputs.change(change),
         Body::Query(query) => inputs.copy(query),
         Body::Do(_) => refuse("how the source runs DO"),
     };
-    match judged {
+    match checked {
         Ok(shape) => Ok(Ok(shape)),
         Err(Refusal::DependsOn(reason)) => Ok(Err(reason)),
         Err(Refusal::Failed(error)) => Err(error),
@@ -104,11 +104,11 @@ pub(crate) fn judge(body: &Body, inputs: Inputs) -> Result<Verdict> {
 }
 
 impl<'a> Inputs<'a> {
-    fn insert(self, insert: &Insert) -> Judged<Shape> {
+    fn insert(self, insert: &Insert) -> Checked<Shape> {
         let table = self.table(&insert.table, &insert.partitions)?;
         self.definitions(table, true)?;
         let columns: Vec<&Column> = match &insert.columns {
-            Some(paths) => paths.iter().map(|it| column(table, it)).collect::<Judged<_>>()?,
+            Some(paths) => paths.iter().map(|it| column(table, it)).collect::<Checked<_>>()?,
             None => table.columns.iter().filter(|it| !it.invisible).collect(),
         };
         self.duplicates(insert, table)?;
@@ -141,7 +141,7 @@ impl<'a> Inputs<'a> {
     }
 
     /// Returns whether all values are constants that their columns hold.
-    fn rows(self, rows: &[Vec<Expr>], columns: &[&Column]) -> Judged<bool> {
+    fn rows(self, rows: &[Vec<Expr>], columns: &[&Column]) -> Checked<bool> {
         let (scope, mut is_checked) = (self.scope(None, Readable::Plain), true);
         for (value, column) in rows.iter().flat_map(|row| row.iter().zip(columns)) {
             if !matches!(value, Expr::Default) {
@@ -153,7 +153,7 @@ impl<'a> Inputs<'a> {
         Ok(is_checked)
     }
 
-    fn duplicates(self, insert: &Insert, table: &Table) -> Judged<()> {
+    fn duplicates(self, insert: &Insert, table: &Table) -> Checked<()> {
         // A row that only the source has skipped would leave no trace here.
         let skips_only_duplicates = table.checks.is_empty() && insert.updates.is_empty();
         require(!insert.ignore || skips_only_duplicates, "which rows IGNORE skips")?;
@@ -168,7 +168,7 @@ impl<'a> Inputs<'a> {
         self.assignments(&insert.updates, table)
     }
 
-    fn change(self, change: &Change) -> Judged<Shape> {
+    fn change(self, change: &Change) -> Checked<Shape> {
         require(change.with.is_none(), ONE_TABLE)?;
         let Some(table) = self.only_table(&change.from)? else { return refuse(ONE_TABLE) };
         require(!change.ignore, "which rows IGNORE skips")?;
@@ -184,14 +184,14 @@ impl<'a> Inputs<'a> {
     }
 
     /// Servers give computed columns different types.
-    fn copy(self, query: &Query) -> Judged<Shape> {
+    fn copy(self, query: &Query) -> Checked<Shape> {
         let (select, source) = self.search(query)?;
         let (terms, _) = self.results(select, source)?;
         require(terms.iter().all(Term::is_column), "the types that the source gives expressions")?;
         Ok(Shape { inserts: true, is_unordered: true, ..Shape::default() })
     }
 
-    fn assignments(self, assignments: &[(Path, Expr)], table: &Table) -> Judged<()> {
+    fn assignments(self, assignments: &[(Path, Expr)], table: &Table) -> Checked<()> {
         let scope = self.scope(Some(table), Readable::Plain);
         let mut assigned = std::collections::BTreeSet::new();
         for (path, value) in assignments {
@@ -205,7 +205,7 @@ impl<'a> Inputs<'a> {
     }
 
     /// The generated columns and the defaults that a write computes follow the same rules.
-    fn definitions(self, table: &Table, takes_defaults: bool) -> Judged<()> {
+    fn definitions(self, table: &Table, takes_defaults: bool) -> Checked<()> {
         // Such an expression is bound without the session's mode and collation.
         let mut neutral = Context::new(self.cx.now_micros, 0);
         neutral.zone = self.cx.zone.clone();
@@ -229,7 +229,7 @@ impl<'a> Inputs<'a> {
     }
 
     /// A query without any clause but WHERE and ORDER BY, with its table if it has one.
-    fn search<'q>(self, query: &'q Query) -> Judged<(&'q Select, Option<&'a Table>)> {
+    fn search<'q>(self, query: &'q Query) -> Checked<(&'q Select, Option<&'a Table>)> {
         let QueryBody::Select(select) = &query.body else { return refuse(ONE_TABLE) };
         require(query.limit.is_none(), LIMIT)?;
         require(query.locks.is_empty(), "the locks of other sessions")?;
@@ -240,7 +240,7 @@ impl<'a> Inputs<'a> {
     }
 
     /// The columns of a search, and whether it gives one row at most.
-    fn results(self, select: &Select, table: Option<&Table>) -> Judged<(Vec<Term>, bool)> {
+    fn results(self, select: &Select, table: Option<&Table>) -> Checked<(Vec<Term>, bool)> {
         self.condition(select.condition.as_ref(), table)?;
         let counts = select.items.iter().any(counts_rows);
         let (scope, mut terms) = (self.scope(table.filter(|_| !counts), Readable::Stored), vec![]);
@@ -259,11 +259,11 @@ impl<'a> Inputs<'a> {
         Ok((terms, counts || table.is_none()))
     }
 
-    fn condition(self, condition: Option<&Expr>, table: Option<&Table>) -> Judged<()> {
+    fn condition(self, condition: Option<&Expr>, table: Option<&Table>) -> Checked<()> {
         condition.map_or(Ok(()), |it| self.scope(table, Readable::Stored).condition(it))
     }
 
-    fn only_table(self, from: &[Joins]) -> Judged<Option<&'a Table>> {
+    fn only_table(self, from: &[Joins]) -> Checked<Option<&'a Table>> {
         match from {
             [] => Ok(None),
             [Joins { first: Factor::Dual, joins }] if joins.is_empty() => Ok(None),
@@ -274,7 +274,7 @@ impl<'a> Inputs<'a> {
         }
     }
 
-    fn table(self, path: &Path, partitions: &[String]) -> Judged<&'a Table> {
+    fn table(self, path: &Path, partitions: &[String]) -> Checked<&'a Table> {
         require(partitions.is_empty(), "the rows that the source has in a partition")?;
         let mut parts = path.iter().rev().map(|it| it.value.as_str());
         let name = parts.next().unwrap_or_default();
@@ -293,7 +293,7 @@ impl<'a> Inputs<'a> {
     }
 }
 
-fn column<'t>(table: &'t Table, path: &Path) -> Judged<&'t Column> {
+fn column<'t>(table: &'t Table, path: &Path) -> Checked<&'t Column> {
     match path.last().and_then(|name| table.column_named(&name.value)) {
         Some(at) => Ok(&table.columns[at]),
         None => refuse("a name that is no column"),
@@ -305,7 +305,7 @@ fn is_computed(column: &Column) -> bool {
 }
 
 /// Without LIMIT, an order changes no row.
-fn check_order(keys: &[OrderKey]) -> Judged<()> {
+fn check_order(keys: &[OrderKey]) -> Checked<()> {
     require(keys.iter().all(|key| matches!(key.expr, Expr::Column(_))), "an expression in ORDER BY")
 }
 

@@ -7,10 +7,11 @@
 use sql_types::{Argument, Charset, Collation, Function, Kind, Type, Value};
 
 use super::conversions::{self, is_exact, is_plain_text, is_real, plain_number};
-use super::{Inputs, Judged, ONE_TABLE, refuse, require};
+use super::{Checked, Inputs, ONE_TABLE, refuse, require};
 use crate::schema::Table;
 use crate::stack::with_stack;
 use crate::syntax::tree::{Call, Case, Expr, Literal, Temporal};
+use crate::values::literal_value;
 
 const CLOCKS: [&str; 9] = [
     "now",
@@ -47,7 +48,7 @@ pub(super) enum Origin {
 pub(super) enum Readable {
     /// Servers compute generated columns at different points of a list of assignments.
     Plain,
-    /// A virtual column stands for an expression that has not been judged.
+    /// A virtual column stands for an expression that has not been checked.
     Stored,
     All,
 }
@@ -96,12 +97,12 @@ impl Term {
 }
 
 impl Scope<'_> {
-    pub fn condition(&self, expr: &Expr) -> Judged<()> {
+    pub fn condition(&self, expr: &Expr) -> Checked<()> {
         let term = self.term(expr)?;
         require(term.is_null() || is_exact(&term.ty), "the truth of what is no exact number")
     }
 
-    pub fn term(&self, expr: &Expr) -> Judged<Term> {
+    pub fn term(&self, expr: &Expr) -> Checked<Term> {
         with_stack(|| match expr {
             Expr::Literal(literal) => self.literal(literal),
             Expr::Introduced(introduced) => introduced_literal(&introduced.0, &introduced.1),
@@ -119,7 +120,7 @@ impl Scope<'_> {
         })
     }
 
-    pub fn column(&self, name: &str) -> Judged<Term> {
+    pub fn column(&self, name: &str) -> Checked<Term> {
         let column = self.table.and_then(|it| Some(&it.columns[it.column_named(name)?]));
         let Some(column) = column else {
             return refuse(format!("the row that {name} is read from"));
@@ -135,7 +136,8 @@ impl Scope<'_> {
         Ok(Term { ty: column.ty.clone(), constant: None, origin: Origin::Column })
     }
 
-    fn literal(&self, literal: &Literal) -> Judged<Term> {
+    fn literal(&self, literal: &Literal) -> Checked<Term> {
+        require(!matches!(literal, Literal::Parameter(_)), "a parameter")?;
         let collation = self.inputs.cx.collation;
         let value = match literal_value(literal)? {
             Value::Text(bytes) if collation == Collation::Binary => Value::Binary(bytes),
@@ -147,7 +149,7 @@ impl Scope<'_> {
         check_digits(term)
     }
 
-    fn variable(&self, name: &str) -> Judged<Term> {
+    fn variable(&self, name: &str) -> Checked<Term> {
         let lower = name.to_lowercase();
         match self.inputs.variables.iter().rev().find(|it| it.0 == lower) {
             Some((_, (value, ty))) => {
@@ -157,11 +159,11 @@ impl Scope<'_> {
         }
     }
 
-    fn terms<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Judged<Vec<Term>> {
+    fn terms<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Checked<Vec<Term>> {
         exprs.into_iter().map(|it| self.term(it)).collect()
     }
 
-    fn call(&self, call: &Call) -> Judged<Term> {
+    fn call(&self, call: &Call) -> Checked<Term> {
         let (name, args, cx) = (&*call.name, &call.args[..], self.inputs.cx);
         match (name, args) {
             ("and" | "or" | "not" | "istrue" | "isfalse", _) => {
@@ -183,7 +185,7 @@ impl Scope<'_> {
         Ok(Term::computed(Type::boolean()))
     }
 
-    fn value(&self, name: &str, args: &[Expr]) -> Judged<Term> {
+    fn value(&self, name: &str, args: &[Expr]) -> Checked<Term> {
         match (name, args) {
             ("values", [column @ Expr::Column(_)]) => self.term(column),
             ("last_insert_id", []) if self.inputs.has_last_insert_id => {
@@ -221,7 +223,7 @@ impl Scope<'_> {
         }
     }
 
-    fn case(&self, case: &Case) -> Judged<Term> {
+    fn case(&self, case: &Case) -> Checked<Term> {
         let operand = case.operand.as_ref().map(|it| self.term(it)).transpose()?;
         let conditions = case.branches.iter().map(|(condition, _)| condition);
         match operand {
@@ -235,7 +237,7 @@ impl Scope<'_> {
         choice(&self.terms(case.branches.iter().map(|(_, it)| it).chain(&case.otherwise))?)
     }
 
-    fn shift(&self, name: &str, date: &Expr, amount: &Expr, unit: &str) -> Judged<Term> {
+    fn shift(&self, name: &str, date: &Expr, amount: &Expr, unit: &str) -> Checked<Term> {
         let (date, amount) = (self.term(date)?, self.term(amount)?);
         let is_whole = amount.ty.is_integer() || amount.quoted_integer().is_some();
         let is_known = date.ty.has_date() && is_whole && UNITS.contains(&unit);
@@ -244,7 +246,7 @@ impl Scope<'_> {
     }
 
     /// The result of a function whose arguments have been accepted.
-    fn apply(&self, name: &str, terms: Vec<Term>) -> Judged<Term> {
+    fn apply(&self, name: &str, terms: Vec<Term>) -> Checked<Term> {
         let is_signed_literal =
             matches!((name, &terms[..]), ("-", [it]) if it.origin == Origin::Literal);
         let arguments =
@@ -284,7 +286,7 @@ fn accepts(name: &str, terms: &[Term]) -> bool {
 }
 
 /// The results of a conditional must not need a conversion that could change one.
-fn choice(results: &[Term]) -> Judged<Term> {
+fn choice(results: &[Term]) -> Checked<Term> {
     let all = |holds: fn(&Type) -> bool| results.iter().all(|it| it.is_null() || holds(&it.ty));
     let is_alike = all(|ty| ty.kind == Kind::DateTime)
         || all(is_plain_text) && conversions::share_collation(results)
@@ -296,18 +298,13 @@ fn choice(results: &[Term]) -> Judged<Term> {
     check_digits(Term::computed(Type::unify(&types, "case")?))
 }
 
-fn check_digits(term: Term) -> Judged<Term> {
+fn check_digits(term: Term) -> Checked<Term> {
     let Type { kind, length, scale, .. } = term.ty;
     let is_full = kind == Kind::Decimal && (length >= DECIMAL_MAX.0 || scale >= DECIMAL_MAX.1);
     require(!is_full, "how many digits the source's decimals have").map(|()| term)
 }
 
-fn literal_value(literal: &Literal) -> Judged<Value> {
-    require(!matches!(literal, Literal::Parameter(_)), "a parameter")?;
-    Ok(crate::values::literal_value(literal)?)
-}
-
-fn introduced_literal(charset: &str, literal: &Literal) -> Judged<Term> {
+fn introduced_literal(charset: &str, literal: &Literal) -> Checked<Term> {
     let value = literal_value(literal)?;
     match (Charset::from_name(charset)?, value.as_bytes(), value.as_str()) {
         (Charset::Binary, Some(bytes), _) => {
@@ -322,7 +319,7 @@ fn introduced_literal(charset: &str, literal: &Literal) -> Judged<Term> {
     }
 }
 
-fn date_literal(Temporal { kind, text, .. }: &Temporal) -> Judged<Term> {
+fn date_literal(Temporal { kind, text, .. }: &Temporal) -> Checked<Term> {
     let value = match (*kind, conversions::plain_date(text), text.len()) {
         ("date", Some(date), 10) => Value::Date(date),
         ("timestamp", Some(time), 19..) => Value::DateTime(time),

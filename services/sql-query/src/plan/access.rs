@@ -1,8 +1,8 @@
 //! Chooses the index through which a stored table is read.
 //!
 //! Each way to read the table is a [`Route`] with an estimated cost. The cheapest is planned.
-//! Estimates can be far off, so the next best go along as rivals, which the executor tries when the
-//! planned route turns out to be long. `tactics` chooses those.
+//! Estimates can be far off, so the next best go along as alternatives, which the executor tries
+//! when the planned route turns out to be long. `scan_options` chooses those.
 
 use std::ops::Range;
 
@@ -12,9 +12,9 @@ use super::Slots;
 pub(super) use super::cost::SORT_COST;
 use super::cost::{FETCH_COST, POINT_COST, RANGE_COST, REQUEST_COST, TERMS_PER_ROW};
 use super::restrictions::{FEW_BRANCHES, Matcher, Restriction, Restrictions};
+use super::scan_options::{self};
 use super::selectivity::Estimator;
-use super::tactics::{self};
-use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, Slot, SortKey, Stored, Tactics};
+use crate::ir::{Bound, Choice, Comparison, Expr, Op, Probe, ScanOptions, Slot, SortKey, Stored};
 use crate::layout::{PRIMARY, Part};
 
 /// A table that was smaller when it was analyzed may have grown since.
@@ -64,6 +64,7 @@ pub(super) struct Request<'a> {
     pub wanted: Option<f64>,
 }
 
+#[derive(Default)]
 pub(super) struct Access {
     pub probes: Vec<Probe>,
     pub search: Option<Expr>,
@@ -75,7 +76,7 @@ pub(super) struct Access {
     /// How many rows pass the conditions.
     pub rows: f64,
     pub cost: f64,
-    pub tactics: Tactics,
+    pub options: ScanOptions,
 }
 
 impl Access {
@@ -134,8 +135,8 @@ impl Request<'_> {
         }
         let is_correlated = routes[0].probes.iter().any(Probe::is_correlated);
         let (cost, sorted_cost) = (routes[0].cost, total(&routes[0]));
-        let (best, tactics) = tactics::arrange(self, routes, &restrictions);
-        let cost = if tactics.rival_leads() { sorted_cost } else { cost };
+        let (best, options) = scan_options::arrange(self, routes, &restrictions);
+        let cost = if options.alternative_leads() { sorted_cost } else { cost };
         Access {
             probes: best.probes,
             search: None,
@@ -145,7 +146,7 @@ impl Request<'_> {
             rows: rows.max(if is_correlated { JOINED_ROWS_MIN } else { 1.0 }),
             // The lookups of a join share their requests.
             cost: cost + if is_correlated { POINT_COST } else { REQUEST_COST },
-            tactics,
+            options,
         }
     }
 
@@ -250,7 +251,7 @@ impl Request<'_> {
             && !common.is_empty()
             && !plain.is_restricted()
             && first.prefix.is_none()
-            && tactics::is_plain_read(self.table)
+            && scan_options::is_plain_read(self.table)
             && self.estimator().is_analyzed();
         if !is_possible || self.estimator().distinct_prefixes(plain.index, 1) > SKIPPED_VALUES_MAX {
             return None;
@@ -403,7 +404,7 @@ impl Request<'_> {
             return;
         }
         let more = |a: &Route, b: &Route| {
-            tactics::searches_more(&self.table.layout, &a.probes[0], &b.probes[0])
+            scan_options::searches_more(&self.table.layout, &a.probes[0], &b.probes[0])
         };
         let is_simple = |it: &Route| it.backward.is_some() && it.spans <= 1.0 && !it.is_unique;
         let is_safer = |safe: &Route, risky: &Route| {
@@ -460,16 +461,9 @@ impl Request<'_> {
     }
 
     fn searched(&self, search: &Expr) -> Access {
-        Access {
-            probes: Vec::new(),
-            search: Some(search.clone()),
-            backward: self.order.is_empty().then_some(false),
-            saves_sort: false,
-            covering: false,
-            rows: SEARCHED_ROWS,
-            cost: REQUEST_COST + SEARCHED_ROWS * (1.0 + FETCH_COST),
-            tactics: Tactics::default(),
-        }
+        let (search, backward) = (Some(search.clone()), self.order.is_empty().then_some(false));
+        let cost = REQUEST_COST + SEARCHED_ROWS * (1.0 + FETCH_COST);
+        Access { search, backward, rows: SEARCHED_ROWS, cost, ..Access::default() }
     }
 
     /// Returns a MATCH on this table, if `condition` fails for the rows whose relevance is 0.

@@ -16,7 +16,7 @@ use crate::ir::{
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
     block.order.retain(|key| !key.expr.is_fixed());
     plan_derived(&mut block, slots);
-    slots.premises.note(&block);
+    slots.assumptions.note(&block);
     let later = later_slots(&block);
     let from_slots: Vec<Slot> =
         later.iter().copied().filter(|&slot| block.from.owns(slot)).collect();
@@ -85,7 +85,7 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
     }
     if let Some(limit) = limit {
         if let Some(scan) = lone_scan(&mut node).filter(|scan| scan.limit.is_some()) {
-            scan.tactics.skips_offset = scan.tactics.entries_decide && limit.offset.is_some();
+            scan.options.skips_offset = scan.options.entries_decide && limit.offset.is_some();
         }
         let rows = node.rows.min(limit.estimate(slots));
         node = Node::new(Operator::Limit { input: Box::new(node), limit }, rows);

@@ -6,7 +6,7 @@ use super::access::Request;
 use super::copy::copy;
 use super::cost::REQUEST_COST;
 use super::join::{Goal, plan_joins};
-use super::tactics::is_plain_read;
+use super::scan_options::is_plain_read;
 use super::{Slots, key_parts};
 use crate::ir::{
     Expr, Grouping, Joined, Limit, Loose, Member, Node, Op, Operator, Scan, Slot, SortKey, Source,
@@ -143,8 +143,8 @@ impl Groups {
         if !is_usual && usual.probes.iter().all(|probe| probe.is_restricted()) {
             return None;
         }
-        // Rivals are of more use than jumps.
-        if !usual.tactics.rivals.is_empty() {
+        // Alternatives are of more use than jumps.
+        if !usual.options.alternatives.is_empty() {
             return None;
         }
         if let [Member::Source(source)] = &mut from.members[..]
@@ -192,7 +192,7 @@ pub(super) fn plan_groups(
         && scan.probes.iter().all(|probe| probe.index == index)
         && (index == PRIMARY || scan.covering)
     {
-        scan.tactics.loose = Some(loose);
+        scan.options.loose = Some(loose);
     }
     (node, ordered)
 }

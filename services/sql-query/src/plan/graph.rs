@@ -20,6 +20,7 @@ const EQUAL_COLUMNS_MAX: usize = 8;
 /// A set of members, one bit for each.
 pub(super) type Members = u64;
 
+#[derive(Default)]
 pub(super) struct Graph {
     pub members: Vec<Vertex>,
     /// For each member, those that must come before it, unless it is a driver.
@@ -62,16 +63,8 @@ impl Graph {
         let semis = semi::extract(&mut joined, depth, slots);
         topic::separate_topics(&mut joined.members);
         let Joined { members, mut conditions, straight } = joined;
-        let mut graph = Graph {
-            members: Vec::new(),
-            needs: Vec::new(),
-            conditions: Vec::new(),
-            guards: Vec::new(),
-            straight: straight || !slots.switches.join_reordering,
-            locks,
-            estimates: RefCell::default(),
-            owners: Vec::new(),
-        };
+        let straight = straight || !slots.switches.join_reordering;
+        let mut graph = Graph { straight, locks, ..Graph::default() };
         members.iter().enumerate().for_each(|(at, member)| graph.add_owner(at, member));
         members.into_iter().for_each(|member| graph.add_member(member, depth, slots));
         let derives = slots.switches.simplify_conditions && !locks && graph.members.len() > 1;

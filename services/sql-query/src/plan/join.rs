@@ -283,8 +283,9 @@ fn scan(
     // A lock is taken on the row itself, so the row is read anyway.
     let covering = access.covering && table.lock.is_none();
     // The executor may have to check that an index entry still belongs to its row.
-    let rivals = access.tactics.rivals.iter().flatten().filter(|_| table.lock.is_some());
-    let secondary = access.probes.iter().chain(rivals).filter(|probe| probe.index != PRIMARY);
+    let alternatives =
+        access.options.alternatives.iter().flatten().filter(|_| table.lock.is_some());
+    let secondary = access.probes.iter().chain(alternatives).filter(|probe| probe.index != PRIMARY);
     let parts = secondary.flat_map(|probe| &table.layout.indexes[probe.index].parts);
     let is_read = |at| slots.is_used(first + at) || parts.clone().any(|part| part.column == at);
     let computes = table.computed.iter().any(|(at, _)| is_read(*at));
@@ -308,7 +309,7 @@ fn scan(
         filter: topic::guarded(visible, Expr::all(conditions)),
         lock,
         limit,
-        tactics: access.tactics,
+        options: access.options,
         cost: access.cost,
     };
     Node::new(Operator::Scan(Box::new(scan)), access.rows)

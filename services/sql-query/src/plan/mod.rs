@@ -1,7 +1,7 @@
-//! The planner turns a bound query (`logical`) into a tree of operators.
+//! The planner turns a bound query into a tree of operators.
 //!
 //! Every join is a nested loop whose inner side is opened again for each outer row. The inner side
-//! is either a [`Scan`] that looks the outer row up in an index, or a [`Lookup`] in a hash table
+//! is either a `Scan` that looks the outer row up in an index, or a `Lookup` in a hash table
 //! that is built once. `simplify` derives conditions, `derived` copies them into derived tables
 //! and unions, and `semi` turns subqueries into joins. `order` searches the `graph` of a join with
 //! the estimates of `steps`, `access` chooses an index for each table, and `join` builds the
@@ -15,6 +15,7 @@
 //! that is too wide costs time but cannot change a result.
 
 mod access;
+pub(crate) mod assumptions;
 mod block;
 mod copy;
 mod correlation;
@@ -29,15 +30,14 @@ mod keyed;
 mod membership;
 mod order;
 mod plain;
-pub(crate) mod premises;
 mod restrictions;
+pub(crate) mod scan_options;
 pub(crate) mod selectivity;
 mod semi;
 mod semi_writes;
 mod sets;
 mod simplify;
 mod steps;
-pub(crate) mod tactics;
 mod topic;
 mod work;
 
@@ -55,7 +55,7 @@ pub(crate) use sets::append;
 #[derive(Default)]
 pub(crate) struct Slots {
     used: Vec<bool>,
-    premises: premises::Premises,
+    assumptions: assumptions::Assumptions,
     /// The kinds of plans that the session allows.
     pub switches: Switches,
     /// The values for which the plan is estimated.

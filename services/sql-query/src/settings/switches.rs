@@ -6,11 +6,11 @@ use sql_types::{Error, Result};
 
 /// Declares each flag once, with its default, in the order in which MySQL shows them.
 macro_rules! switches {
-    ($($(#[doc = $doc:literal])+ $name:ident: $default:literal,)+) => {
-        /// The kinds of plans that a session allows.
+    ($($(#[doc = $doc:literal])* $name:ident: $default:literal,)+) => {
+        /// The kinds of plans that a session allows. A flag without a description has no effect.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct Switches {
-            $($(#[doc = $doc])+ pub $name: bool,)+
+            $(#[doc = concat!("`", stringify!($name), "`.")] $(#[doc = $doc])* pub $name: bool,)+
         }
 
         impl Default for Switches {
@@ -32,7 +32,6 @@ switches! {
     index_merge: true,
     /// Whether the operands of an OR may use different indexes.
     index_merge_union: true,
-    /// It has no effect.
     index_merge_sort_union: true,
     /// Whether only the rows that two indexes both find may be fetched.
     index_merge_intersection: true,
@@ -42,31 +41,20 @@ switches! {
     index_condition_pushdown: true,
     /// Whether short ranges that lie close together may be read by one scan.
     mrr: true,
-    /// It has no effect.
     mrr_cost_based: true,
-    /// It has no effect.
     block_nested_loop: true,
-    /// It has no effect.
     batched_key_access: false,
-    /// It has no effect.
     materialization: true,
     /// Whether IN and EXISTS may become semi-joins and anti-joins.
     semijoin: true,
-    /// It has no effect.
     loosescan: true,
-    /// It has no effect.
     firstmatch: true,
-    /// It has no effect.
     duplicateweedout: true,
-    /// It has no effect.
     subquery_materialization_cost_based: true,
     /// Whether the primary key at the end of an index's entries may be searched and give order.
     use_index_extensions: true,
-    /// It has no effect.
     condition_fanout_filter: true,
-    /// It has no effect.
     derived_merge: true,
-    /// It has no effect.
     use_invisible_indexes: false,
     /// Whether an index may be searched without a condition on its first column.
     skip_scan: true,
@@ -76,11 +64,9 @@ switches! {
     subquery_to_derived: true,
     /// Whether an index may be chosen for its order, so that LIMIT ends the scan early.
     prefer_ordering_index: true,
-    /// It has no effect.
     hypergraph_optimizer: false,
     /// Whether conditions and limits are copied into derived tables, views and unions.
     derived_condition_pushdown: true,
-    /// It has no effect.
     hash_set_operations: true,
     /// Whether further conditions are derived from those that a query has.
     simplify_conditions: true,

@@ -6,7 +6,7 @@
 
 use sql_types::Result;
 
-use crate::exec::rivals::survey;
+use crate::exec::index_trial::index_dive;
 use crate::exec::{Cursor, Run};
 use crate::ir::{Node, Operator, Probe};
 use crate::syntax::statement::Body;
@@ -64,7 +64,7 @@ pub(crate) async fn count<'p>(
         let least = if rows > CHUNK_ROWS_MAX { node.rows as u64 } else { 1 };
         return Ok(Some(Counted { probes: &scan.probes, rows: rows.max(least) }));
     }
-    Ok(survey(scan, ENTRIES_MAX, run).await?.map(|(probes, entries)| {
+    Ok(index_dive(scan, ENTRIES_MAX, run).await?.map(|(probes, entries)| {
         let rows = entries.unwrap_or((node.rows.ceil() as usize).max(ENTRIES_MAX + 1));
         Counted { probes, rows: rows.max(1) as u64 }
     }))

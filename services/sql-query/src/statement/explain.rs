@@ -229,7 +229,11 @@ fn spare_plan(node: &Node) -> Option<(&'static str, &Node)> {
 
 /// Returns the probes through which the rows are expected to be found.
 fn expected_probes(scan: &Scan) -> &[Probe] {
-    scan.tactics.rivals.first().filter(|_| scan.tactics.rival_leads()).unwrap_or(&scan.probes)
+    scan.options
+        .alternatives
+        .first()
+        .filter(|_| scan.options.alternative_leads())
+        .unwrap_or(&scan.probes)
 }
 
 /// Returns the value of EXPLAIN's column `type`.
@@ -246,8 +250,8 @@ fn access_type(scan: &Scan, probes: &[Probe]) -> &'static str {
     let values: Option<Vec<&Expr>> = values.collect();
     let values = match values {
         _ if others.iter().any(|other| other.index != probe.index) => return "index_merge",
-        _ if scan.tactics.intersection.is_some() => return "index_merge",
-        _ if scan.tactics.loose.is_some() => return "range",
+        _ if scan.options.intersection.is_some() => return "index_merge",
+        _ if scan.options.loose.is_some() => return "range",
         Some(values) if others.is_empty() && probe.bounds.is_empty() => values,
         _ => return "range",
     };
@@ -302,7 +306,7 @@ fn part_bytes(ty: &Type, part: &Part) -> u64 {
 
 fn describe_scan(scan: &Scan) -> String {
     let (method, alias) = (access_type(scan, &scan.probes), &scan.alias);
-    let (names, tactics) = (index_names(scan, &scan.probes), &scan.tactics);
+    let (names, options) = (index_names(scan, &scan.probes), &scan.options);
     let mut text = match method {
         "ALL" => format!("Table scan on {alias}"),
         "fulltext" => format!("Full-text index search on {alias} using {names}"),
@@ -319,15 +323,15 @@ fn describe_scan(scan: &Scan) -> String {
         (scan.lock.is_some(), ", locking"),
         (skips(&scan.probes), ", skipping its first column"),
         (scan.probes.iter().flat_map(|it| &it.equal).any(is_subquery), ", keys from a subquery"),
-        (tactics.loose.is_some(), ", jumping over groups"),
-        (tactics.entry_filter.is_some(), ", checking entries"),
+        (options.loose.is_some(), ", jumping over groups"),
+        (options.entry_filter.is_some(), ", checking entries"),
     ];
     text.extend(notes.into_iter().filter(|(holds, _)| *holds).map(|(_, note)| note));
-    if let Some((probes, _)) = &tactics.intersection {
+    if let Some((probes, _)) = &options.intersection {
         text += &format!(", intersected with {}", index_names(scan, probes));
     }
-    for (at, probes) in tactics.rivals.iter().enumerate() {
-        let when = if at == 0 && tactics.rival_leads() { "first" } else { "else" };
+    for (at, probes) in options.alternatives.iter().enumerate() {
+        let when = if at == 0 && options.alternative_leads() { "first" } else { "else" };
         text += &format!(", {when} trying {}", index_names(scan, probes));
     }
     text
@@ -421,27 +425,27 @@ fn table(lines: &[Line], counted: Option<Counted>) -> Vec<Vec<Value>> {
         let probes = counted.map_or(expected, |counted| counted.probes);
         let method = scan.map_or("ALL", |scan| access_type(scan, probes));
         let key = scan.filter(|_| method != "ALL").map(|scan| {
-            let second = scan.tactics.intersection.iter().flat_map(|(probes, _)| probes);
+            let second = scan.options.intersection.iter().flat_map(|(probes, _)| probes);
             index_names(scan, probes.iter().chain(second))
         });
-        let possible = scan.filter(|scan| method != "ALL" || !scan.tactics.rivals.is_empty());
+        let possible = scan.filter(|scan| method != "ALL" || !scan.options.alternatives.is_empty());
         let possible = possible.map(|scan| {
             let planned = scan.probes.iter().filter(|it| method != "ALL" && it.is_restricted());
-            let rivals = scan.tactics.rivals.iter().flatten();
+            let alternatives = scan.options.alternatives.iter().flatten();
             let used = probes.iter().filter(|_| method != "ALL");
-            index_names(scan, used.chain(planned).chain(rivals))
+            index_names(scan, used.chain(planned).chain(alternatives))
         });
         if let Some(scan) = scan {
             let is_planned = std::ptr::eq(probes, &scan.probes[..]);
             let notes = [
                 (!is_planned && scan.saves_sort && scan.lock.is_none(), "Using filesort"),
                 (skips(probes), "Using index for skip scan"),
-                (scan.tactics.loose.is_some(), "Using index for group-by"),
+                (scan.options.loose.is_some(), "Using index for group-by"),
                 (
-                    is_planned && scan.covering && scan.tactics.loose.is_none() && !skips(probes),
+                    is_planned && scan.covering && scan.options.loose.is_none() && !skips(probes),
                     "Using index",
                 ),
-                (is_planned && scan.tactics.entry_filter.is_some(), "Using index condition"),
+                (is_planned && scan.options.entry_filter.is_some(), "Using index condition"),
                 (is_planned && scan.backward, "Backward index scan"),
                 (scan.filter.is_some(), "Using where"),
             ];

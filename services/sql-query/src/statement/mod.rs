@@ -21,8 +21,8 @@ use crate::dml::{bind_change, bind_insert};
 use crate::exec::{Cursor, Run};
 use crate::ir::{Block, Expr, Item, Limit, Lock, Node, Operator, Rows};
 use crate::narrow::{self, Inputs, Verdict};
+use crate::plan::assumptions::Assumptions;
 use crate::plan::plan_block;
-use crate::plan::premises::Premises;
 use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::settings::Enclosing;
@@ -85,7 +85,7 @@ pub struct Plan {
     parameters: Vec<Type>,
     collation: sql_types::Collation,
     reusable: bool,
-    premises: Premises,
+    assumptions: Assumptions,
     time_limit: Option<Duration>,
 }
 
@@ -197,7 +197,7 @@ impl Statement {
             bindings.usage.named.values_mut().for_each(|written| *written = false);
             bindings.usage.locks_for_update = false;
         }
-        let premises = Premises::of(&mut bindings.slots, !parameters.is_empty(), cx);
+        let assumptions = Assumptions::of(&mut bindings.slots, !parameters.is_empty(), cx);
         Ok(Plan {
             action,
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
@@ -208,7 +208,7 @@ impl Statement {
             parameters: bindings.parameters,
             collation: cx.collation,
             reusable: !bindings.reads_variables,
-            premises,
+            assumptions,
             time_limit: self.0.found.time_limit,
         })
     }
@@ -223,7 +223,7 @@ impl Statement {
 
     /// Returns whether every server would change the same rows. It must have been planned.
     pub fn narrow_shape(&self, inputs: Inputs) -> Result<Verdict> {
-        narrow::judge(&self.0.body, inputs)
+        narrow::check(&self.0.body, inputs)
     }
 
     fn bind(
@@ -386,7 +386,9 @@ impl Plan {
     /// catalog, the privileges, the default database, `sql_mode` and the collation are unchanged.
     pub fn accepts(&self, parameters: &[Value]) -> bool {
         let types = parameters.iter().map(|value| parameter_type(value, self.collation));
-        self.reusable && types.eq(self.parameters.iter().cloned()) && self.premises.hold(parameters)
+        self.reusable
+            && types.eq(self.parameters.iter().cloned())
+            && self.assumptions.hold(parameters)
     }
 
     /// Runs the statement. After a failure, the caller rolls back to the statement's savepoint.

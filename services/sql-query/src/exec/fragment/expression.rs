@@ -10,25 +10,48 @@ use crate::ir::{CacheId, Expr, InList, Op, Slot};
 const TERMS_MAX: usize = 1024;
 const HEIGHT_MAX: usize = 64;
 
-/// The operations whose results depend only on the row, the parameters and the settings.
-#[derive(Serialize, Deserialize)]
-enum Portable {
-    Constant(Value),
-    Parameter(usize),
-    Slot(Slot),
-    Call(String, Function),
-    And,
-    Or,
-    Case,
-    Coalesce,
-    Present,
-    Convert,
-    Retype,
-    ValidText,
-    ValidIn(Charset, u16),
-    AnyValue,
-    InList(Vec<Expr>, Vec<Comparator>),
-    ReadDate(DateReading),
+/// Declares the variants that are copied from `Op`, and the conversions in both directions.
+macro_rules! portable {
+    ($($op:ident $(($($field:ident: $ty:ty),+))?,)+) => {
+        /// The operations whose results depend only on the row, the parameters and the settings.
+        #[derive(Serialize, Deserialize)]
+        enum Portable {
+            $($op $(($($ty),+))?,)+
+            InList(Vec<Expr>, Vec<Comparator>),
+            ReadDate(DateReading),
+        }
+
+        impl Portable {
+            fn of(op: &Op) -> Option<Portable> {
+                Some(match op {
+                    $(Op::$op $(($($field),+))? => Portable::$op $(($(Clone::clone($field)),+))?,)+
+                    Op::InList(it) if it.items.len() > TERMS_MAX => return None,
+                    Op::InList(it) if it.items.iter().all(is_portable) => {
+                        Portable::InList(it.items.clone(), it.comparators.clone())
+                    }
+                    Op::ReadDate(reading) => Portable::ReadDate(*reading),
+                    _ => return None,
+                })
+            }
+
+            fn into_op(self) -> Op {
+                match self {
+                    $(Portable::$op $(($($field),+))? => Op::$op $(($($field),+))?,)+
+                    Portable::InList(items, comparators) => {
+                        let id = CacheId::new();
+                        Op::InList(Arc::new(InList { id, items, comparators, spelled_out: None }))
+                    }
+                    Portable::ReadDate(reading) => Op::ReadDate(reading),
+                }
+            }
+        }
+    };
+}
+
+portable! {
+    Constant(value: Value), Parameter(at: usize), Slot(slot: Slot),
+    Call(name: String, function: Function), And, Or, Case, Coalesce, Present, Convert, Retype,
+    ValidText, ValidIn(charset: Charset, code: u16), AnyValue,
 }
 
 /// An operation, the number of its arguments, and its type. It follows its arguments.
@@ -41,58 +64,6 @@ pub(in crate::exec) fn is_portable(expr: &Expr) -> bool {
     }
     let is_small = expr.size <= TERMS_MAX && expr.height <= HEIGHT_MAX;
     is_small && !expr.volatile && has_portable_ops(expr)
-}
-
-impl Portable {
-    fn of(op: &Op) -> Option<Portable> {
-        Some(match op {
-            Op::Constant(value) => Portable::Constant(value.clone()),
-            Op::Parameter(at) => Portable::Parameter(*at),
-            Op::Slot(slot) => Portable::Slot(*slot),
-            Op::Call(name, function) => Portable::Call(name.clone(), function.clone()),
-            Op::And => Portable::And,
-            Op::Or => Portable::Or,
-            Op::Case => Portable::Case,
-            Op::Coalesce => Portable::Coalesce,
-            Op::Present => Portable::Present,
-            Op::Convert => Portable::Convert,
-            Op::Retype => Portable::Retype,
-            Op::ValidText => Portable::ValidText,
-            Op::ValidIn(charset, code) => Portable::ValidIn(*charset, *code),
-            Op::AnyValue => Portable::AnyValue,
-            Op::ReadDate(reading) => Portable::ReadDate(*reading),
-            Op::InList(list)
-                if list.items.len() <= TERMS_MAX && list.items.iter().all(is_portable) =>
-            {
-                Portable::InList(list.items.clone(), list.comparators.clone())
-            }
-            _ => return None,
-        })
-    }
-
-    fn into_op(self) -> Op {
-        match self {
-            Portable::Constant(value) => Op::Constant(value),
-            Portable::Parameter(at) => Op::Parameter(at),
-            Portable::Slot(slot) => Op::Slot(slot),
-            Portable::Call(name, function) => Op::Call(name, function),
-            Portable::And => Op::And,
-            Portable::Or => Op::Or,
-            Portable::Case => Op::Case,
-            Portable::Coalesce => Op::Coalesce,
-            Portable::Present => Op::Present,
-            Portable::Convert => Op::Convert,
-            Portable::Retype => Op::Retype,
-            Portable::ValidText => Op::ValidText,
-            Portable::ValidIn(charset, code) => Op::ValidIn(charset, code),
-            Portable::AnyValue => Op::AnyValue,
-            Portable::ReadDate(reading) => Op::ReadDate(reading),
-            Portable::InList(items, comparators) => {
-                let id = CacheId::new();
-                Op::InList(Arc::new(InList { id, items, comparators, spelled_out: None }))
-            }
-        }
-    }
 }
 
 /// Returns whether an expression has a long IN list. Its table is built when it is first used, and

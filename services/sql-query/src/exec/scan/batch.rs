@@ -166,7 +166,7 @@ fn outer_slots(scan: &Scan) -> Vec<Slot> {
 /// Returns how many rows of each range a batch locks, unless the scan is sure to read them all.
 fn rows_per_range(scan: &Scan, wanted: Option<usize>) -> Option<usize> {
     let Some(wanted) = wanted else {
-        return (!scan.tactics.rivals.is_empty()).then_some(SHORT_PAGE_ROWS);
+        return (!scan.options.alternatives.is_empty()).then_some(SHORT_PAGE_ROWS);
     };
     let probe = &scan.probes[0];
     let searched = probe.equal.len() + usize::from(!probe.bounds.is_empty());
@@ -184,7 +184,7 @@ impl Batch {
         let is_whole =
             |span: &Span| self.first_keys(&span.range, scan).as_ref() == Some(&span.range);
         // Another index may serve a long range better.
-        if !scan.tactics.rivals.is_empty() && !spans.iter().all(is_whole) {
+        if !scan.options.alternatives.is_empty() && !spans.iter().all(is_whole) {
             return rows;
         }
         let mut done = 0;

@@ -41,18 +41,9 @@ pub(super) struct Reader<'p> {
 
 impl<'p> Reader<'p> {
     pub fn new(scan: &'p Scan) -> Reader<'p> {
-        let (spans, opened, locking, verifies, wanted, step, reads_ahead) = Default::default();
-        Reader {
-            scan,
-            spans,
-            opened,
-            locking,
-            verifies,
-            wanted,
-            step,
-            reads_ahead,
-            spares_missing: false,
-        }
+        let (spans, opened, locking, verifies, wanted, step) = Default::default();
+        let (reads_ahead, spares_missing) = (false, false);
+        Reader { scan, spans, opened, locking, verifies, wanted, step, reads_ahead, spares_missing }
     }
 
     pub fn is_finished(&self) -> bool {

@@ -70,16 +70,13 @@ impl Partitioner {
             self.selected
                 [definition.position(name).ok_or_else(|| Error::new(1735, message()))?] = true;
         }
-        match self.unhashable_column() {
-            Some(Column { name, ty, .. }) if !self.selects_all() => {
-                Err(Error::unsupported(format!(
-                    "naming partitions of a table that is partitioned by KEY on the {} column {name}; \
-                 use a WHERE clause instead",
-                    ty.name()
-                )))
-            }
-            _ => Ok(self),
-        }
+        let unhashable = self.unhashable_column().filter(|_| !self.selects_all());
+        let Some(Column { name, ty, .. }) = unhashable else { return Ok(self) };
+        Err(Error::unsupported(format!(
+            "naming partitions of a table that is partitioned by KEY on the {} column {name}; \
+             use a WHERE clause instead",
+            ty.name()
+        )))
     }
 
     /// Returns the positions of the columns that decide a row's partition.

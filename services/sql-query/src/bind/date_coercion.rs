@@ -5,7 +5,7 @@
 use sql_types::{DateReading, Function, Kind, Result, Type};
 
 use super::Binder;
-use super::readings::{compares, text_arguments};
+use super::coercion::{compares, text_arguments};
 use crate::ir::{Expr, Op};
 
 const OPERATORS: [&str; 7] = ["=", "<>", "<", "<=", ">", ">=", "<=>"];

@@ -14,7 +14,7 @@ use crate::ir::{CacheId, Decorrelated};
 use crate::programs::is_about_one_row;
 
 #[derive(Default)]
-pub(super) struct SecondPlans {
+pub(super) struct Adaptive {
     /// What the plans for single outer rows have cost, in rows.
     spent: HashMap<CacheId, f64>,
     given_up: HashSet<CacheId>,
@@ -30,18 +30,18 @@ pub(super) struct Attempt {
 
 impl Run<'_> {
     pub(super) fn has_spent(&self, id: CacheId, budget: f64) -> bool {
-        self.second_plans.spent.get(&id).copied().unwrap_or(0.0) >= budget
+        self.adaptive.spent.get(&id).copied().unwrap_or(0.0) >= budget
     }
 
     /// Counts one run, which began when the statement had examined `rows_before` rows.
     pub(super) fn count_run(&mut self, id: CacheId, estimate: f64, rows_before: u64) {
         let cost = estimate.max((self.rows_examined - rows_before) as f64);
-        *self.second_plans.spent.entry(id).or_default() += cost;
+        *self.adaptive.spent.entry(id).or_default() += cost;
     }
 
     /// Returns nothing if this has been attempted in vain before.
     pub(super) fn begin_attempt(&mut self, id: CacheId) -> Option<Attempt> {
-        if self.second_plans.given_up.contains(&id) {
+        if self.adaptive.given_up.contains(&id) {
             return None;
         }
         let known = self.results.0.keys().chain(self.sets.0.keys()).chain(self.tables.0.keys());
@@ -63,7 +63,7 @@ impl Run<'_> {
         self.sets.0.retain(|id, _| it.known.contains(id));
         self.tables.0.retain(|id, _| it.known.contains(id));
         self.partial = None;
-        self.second_plans.given_up.insert(it.id);
+        self.adaptive.given_up.insert(it.id);
         Ok(None)
     }
 }

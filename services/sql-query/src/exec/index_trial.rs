@@ -1,8 +1,8 @@
 //! Tries other indexes when a scan turns out to be long.
 //!
-//! No estimate is needed for that. A rival reads only keys, and only in proportion to what the scan
-//! has cost so far, so a rival that loses adds a fixed share to the cost. One that reaches its end
-//! has named all rows that can match.
+//! No estimate is needed for that. An alternative reads only keys, and only in proportion to what
+//! the scan has cost so far, so an alternative that loses adds a fixed share to the cost. One that
+//! reaches its end has named all rows that can match.
 //!
 //! A plain read then goes on with those rows, in the order of the planned index and from where it
 //! stands, so that nothing above it sees a difference. A locking read must lock the ranges of the
@@ -23,13 +23,13 @@ use crate::errors::store_error;
 use crate::ir::{Probe, Scan};
 use crate::layout::PRIMARY;
 use crate::plan::cost::{FETCH_COST, RANGE_COST};
-use crate::plan::tactics::FIRST_TRY_ENTRIES;
+use crate::plan::scan_options::FIRST_TRY_ENTRIES;
 
-/// A scan that ends within this many entries meets no rival.
-const UNCHALLENGED_ENTRIES: usize = 128;
-/// A rival with more entries than this has lost.
-const RIVAL_ENTRIES_MAX: usize = 1 << 16;
-/// How many entries the rivals may have read after each round that precedes a scan.
+/// A scan that ends within this many entries meets no alternative.
+const TRIAL_ENTRIES_MIN: usize = 128;
+/// An alternative with more entries than this has lost.
+const ALTERNATIVE_ENTRIES_MAX: usize = 1 << 16;
+/// How many entries the alternatives may have read after each round that precedes a scan.
 const ROUNDS: [usize; 3] = [FIRST_TRY_ENTRIES, 2_000, 20_000];
 /// The winner's rows are kept while they are sorted if they fit this. Otherwise they are read again.
 const KEPT_BYTES_MAX: usize = 4 << 20;
@@ -106,15 +106,15 @@ impl Reader {
     }
 }
 
-/// The rivals of a plain read.
+/// The alternatives of a plain read.
 #[derive(Default)]
-pub(super) struct Race {
-    /// The rivals that have been opened, in their order. One that has failed is `None`.
+pub(super) struct Trial {
+    /// The alternatives that have been opened, in their order. One that has failed is `None`.
     readers: Vec<Option<Reader>>,
     entries: usize,
     /// What the scan has cost, in rows.
     cost: usize,
-    /// How much the rivals were last allowed to read.
+    /// How much the alternatives were last allowed to read.
     allowed: usize,
     is_over: bool,
     /// The memory of the winner's keys and rows.
@@ -127,13 +127,13 @@ pub(super) enum Rest {
     Keys(Vec<Bytes>),
 }
 
-impl Race {
-    /// Lets the rival that is expected to win read before the scan does.
+impl Trial {
+    /// Lets the alternative that is expected to win read before the scan does.
     pub async fn lead(&mut self, scan: &Scan, run: &mut Run<'_>) -> Result<Option<Rest>> {
-        self.challenge(1, scan.tactics.head_start, None, scan, run).await
+        self.try_others(1, scan.options.head_start, None, scan, run).await
     }
 
-    /// Notes a page that the scan has read but not returned, and lets the rivals catch up.
+    /// Notes a page that the scan has read but not returned, and lets the alternatives catch up.
     pub async fn follow(
         &mut self,
         page: &[Found],
@@ -159,20 +159,20 @@ impl Race {
         }
         self.entries += entries;
         self.cost += cost;
-        let allowed = (self.cost / scan.tactics.pace).max(FIRST_TRY_ENTRIES);
-        if self.entries < UNCHALLENGED_ENTRIES || allowed < 2 * self.allowed {
+        let allowed = (self.cost / scan.options.pace).max(FIRST_TRY_ENTRIES);
+        if self.entries < TRIAL_ENTRIES_MIN || allowed < 2 * self.allowed {
             return Ok(None);
         }
-        self.allowed = allowed.min(RIVAL_ENTRIES_MAX);
-        let (count, from) = (scan.tactics.rivals.len(), Some(from));
-        let rest = self.challenge(count, self.allowed, from, scan, run).await?;
-        if self.allowed == RIVAL_ENTRIES_MAX {
+        self.allowed = allowed.min(ALTERNATIVE_ENTRIES_MAX);
+        let (count, from) = (scan.options.alternatives.len(), Some(from));
+        let rest = self.try_others(count, self.allowed, from, scan, run).await?;
+        if self.allowed == ALTERNATIVE_ENTRIES_MAX {
             (self.is_over, self.readers) = (true, Vec::new());
         }
         Ok(rest)
     }
 
-    async fn challenge(
+    async fn try_others(
         &mut self,
         count: usize,
         allowed: usize,
@@ -180,7 +180,7 @@ impl Race {
         scan: &Scan,
         run: &mut Run<'_>,
     ) -> Result<Option<Rest>> {
-        for (at, probes) in scan.tactics.rivals.iter().enumerate().take(count) {
+        for (at, probes) in scan.options.alternatives.iter().enumerate().take(count) {
             if at == self.readers.len() {
                 let spans = optional_spans(&scan.layout, probes, run).await;
                 self.readers.push(spans.map(|spans| Reader::new(spans, View::Snapshot, true)));
@@ -264,7 +264,7 @@ pub(super) struct Intersection {
 
 /// Reads the keys of the scan's intersection, unless there are far more than expected.
 pub(super) async fn intersection(scan: &Scan, run: &mut Run<'_>) -> Result<Option<Intersection>> {
-    let Some((probes, most)) = &scan.tactics.intersection else { return Ok(None) };
+    let Some((probes, most)) = &scan.options.intersection else { return Ok(None) };
     let Some(spans) = optional_spans(&scan.layout, probes, run).await else { return Ok(None) };
     let mut reader = Reader::new(spans, View::Snapshot, true);
     let is_complete = reader.read_up_to(*most, scan, run).await?;
@@ -273,33 +273,34 @@ pub(super) async fn intersection(scan: &Scan, run: &mut Run<'_>) -> Result<Optio
     Ok(keys.map(|keys| Intersection { keys: keys.into_iter().collect(), _charge: reader.charge }))
 }
 
-/// A rival that has far fewer entries than the planned spans.
+/// An alternative that has far fewer entries than the planned spans.
 pub(super) struct Winner<'p> {
     probes: &'p [Probe],
     entries: usize,
     pub spans: Vec<Span>,
 }
 
-/// Counts the planned spans and the rivals in rounds, until one of them ends. It neither locks nor
-/// takes a snapshot. A scan that wants few rows allows only short rounds.
+/// Counts the planned spans and the alternatives in rounds, until one of them ends. It neither
+/// locks nor takes a snapshot. A scan that wants few rows allows only short rounds.
 pub(super) async fn settle<'p>(
     scan: &'p Scan,
     planned: &[Span],
     wanted: Option<usize>,
     run: &mut Run<'_>,
 ) -> Result<Option<Winner<'p>>> {
-    let (mut own, mut rivals) = (Reader::new(planned.to_vec(), View::Newest, false), Vec::new());
+    let (mut own, mut alternatives) =
+        (Reader::new(planned.to_vec(), View::Newest, false), Vec::new());
     let most = wanted.map_or(usize::MAX, |wanted| wanted.saturating_mul(10).max(ROUNDS[0]));
     for allowed in ROUNDS.into_iter().filter(|&allowed| allowed <= most) {
         if own.read_up_to(2 * allowed, scan, run).await? {
             break;
         }
-        for probes in scan.tactics.rivals.iter().filter(|_| allowed == ROUNDS[0]) {
+        for probes in scan.options.alternatives.iter().filter(|_| allowed == ROUNDS[0]) {
             if let Some(spans) = optional_spans(&scan.layout, probes, run).await {
-                rivals.push((Reader::new(spans.clone(), View::Newest, false), probes, spans));
+                alternatives.push((Reader::new(spans.clone(), View::Newest, false), probes, spans));
             }
         }
-        for (reader, probes, spans) in &mut rivals {
+        for (reader, probes, spans) in &mut alternatives {
             if reader.read_up_to(allowed, scan, run).await? {
                 let (probes, spans) = (&probes[..], std::mem::take(spans));
                 return Ok(Some(Winner { probes, entries: reader.entries, spans }));
@@ -311,7 +312,7 @@ pub(super) async fn settle<'p>(
 
 /// For EXPLAIN: the probes that the scan would end up with, and the number of their entries if they
 /// have at most `most`.
-pub(crate) async fn survey<'p>(
+pub(crate) async fn index_dive<'p>(
     scan: &'p Scan,
     most: usize,
     run: &mut Run<'_>,
@@ -319,16 +320,16 @@ pub(crate) async fn survey<'p>(
     let Some(planned) = super::ranges::optional_scan_spans(scan, run).await else {
         return Ok(None);
     };
-    let leader = scan.tactics.rivals.first().filter(|_| scan.tactics.rival_leads());
+    let leader = scan.options.alternatives.first().filter(|_| scan.options.alternative_leads());
     if let Some(probes) = leader
         && let Some(spans) = optional_spans(&scan.layout, probes, run).await
     {
         let mut reader = Reader::new(spans, View::Newest, false);
-        if reader.read_up_to(scan.tactics.head_start, scan, run).await? {
+        if reader.read_up_to(scan.options.head_start, scan, run).await? {
             return Ok(Some((probes, Some(reader.entries))));
         }
     }
-    if !scan.tactics.rivals.is_empty() {
+    if !scan.options.alternatives.is_empty() {
         let wanted = run.rows_for(scan.limit.as_ref())?;
         if let Some(winner) = settle(scan, &planned, wanted, run).await? {
             return Ok(Some((winner.probes, Some(winner.entries))));

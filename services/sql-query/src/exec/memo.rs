@@ -19,7 +19,7 @@ const KEY_BYTES_MAX: usize = 1024;
 pub(super) type Key = (CacheId, Vec<u8>);
 
 #[derive(Default)]
-pub(super) struct Remembered {
+pub(super) struct Memo {
     pub rows: HashMap<Key, Option<Vec<Value>>>,
     /// How many values have been looked up one by one in the subquery of each IN.
     pub lookups: HashMap<CacheId, u64>,
@@ -29,9 +29,9 @@ pub(super) struct Remembered {
 
 impl Run<'_> {
     /// Returns the key of the subquery's result for the current outer row, if it may be kept.
-    pub(super) fn remembered_key(&self, subquery: &Subquery) -> Option<Key> {
+    pub(super) fn memo_key(&self, subquery: &Subquery) -> Option<Key> {
         let bytes = || subquery.outer.iter().map(|&slot| self.slots[slot].size()).sum::<usize>();
-        (subquery.alternatives.is_remembered && bytes() <= KEY_BYTES_MAX).then(|| {
+        (subquery.alternatives.is_memoized && bytes() <= KEY_BYTES_MAX).then(|| {
             let mut key = Vec::new();
             row::encode_values(&self.save(&subquery.outer), &mut key);
             (subquery.id, key)
@@ -39,8 +39,8 @@ impl Run<'_> {
     }
 
     /// Keeps a result while there is room.
-    pub(super) fn remember(&mut self, key: Key, row: &Option<Vec<Value>>) -> Result<()> {
-        let Remembered { rows, bytes, reservation, .. } = &mut self.remembered;
+    pub(super) fn memoize(&mut self, key: Key, row: &Option<Vec<Value>>) -> Result<()> {
+        let Memo { rows, bytes, reservation, .. } = &mut self.memo;
         let added = row_bytes(&key.1, row.as_deref().unwrap_or_default());
         if *bytes + added > self.settings.memory_bytes_max / MEMORY_DIVISOR {
             return Ok(());
@@ -49,7 +49,7 @@ impl Run<'_> {
         let reservation = reservation.get_or_insert_with(|| self.memory.reserve());
         if reservation.require(added, "the results of a subquery").is_err() {
             // Memory is short, and the statement can do without.
-            self.remembered = Remembered { bytes: usize::MAX / 2, ..Remembered::default() };
+            self.memo = Memo { bytes: usize::MAX / 2, ..Memo::default() };
             return self.session.check_cancelled();
         }
         rows.insert(key, row.clone());

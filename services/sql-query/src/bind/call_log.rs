@@ -3,7 +3,7 @@
 use sql_types::{Argument, Kind, Type};
 
 use super::Binder;
-use super::charsets::is_rival;
+use super::charsets::competes;
 use super::operands::is_number;
 use crate::ir::Expr;
 
@@ -40,7 +40,7 @@ impl BoundCall {
         let types = || self.arguments.iter().map(|it| &it.ty);
         self.name == "field"
             && (types().any(|ty| ty.is_temporal() || ty.kind == Kind::Json)
-                || !types().any(is_number) && types().any(|ty| is_rival(ty, &self.arguments[0].ty)))
+                || !types().any(is_number) && types().any(|ty| competes(ty, &self.arguments[0].ty)))
     }
 }
 

@@ -4,15 +4,15 @@ use super::access::{Request, Route};
 use super::cost::FETCH_COST;
 use super::key_parts;
 use super::restrictions::{FEW_BRANCHES, Restriction, Restrictions, value_count};
-use crate::ir::{Comparison, Expr, Op, Probe, Stored, Tactics};
+use crate::ir::{Comparison, Expr, Op, Probe, ScanOptions, Stored};
 use crate::layout::{Layout, PRIMARY};
 use crate::schema::TableKind;
 
-const RIVALS_MAX: usize = 3;
+const ALTERNATIVES_MAX: usize = 3;
 const NARROWINGS_MAX: usize = 4;
-/// A rival has at most this many ranges and keys.
-const RIVAL_SPANS_MAX: f64 = 4_096.0;
-/// A rival may always read this many entries.
+/// An alternative has at most this many ranges and keys.
+const ALTERNATIVE_SPANS_MAX: f64 = 4_096.0;
+/// An alternative may always read this many entries.
 pub(crate) const FIRST_TRY_ENTRIES: usize = 200;
 /// More rows than this are sorted by an operator, which can use temporary files.
 const LEADING_ROWS_MAX: f64 = 4_096.0;
@@ -24,30 +24,30 @@ pub(super) fn is_plain_read(table: &Stored) -> bool {
     table.lock.is_none() && table.layout.table.kind == TableKind::Stored
 }
 
-/// Returns the route to plan, with its tactics. The routes are sorted by their cost.
+/// Returns the route to plan, with its options. The routes are sorted by their cost.
 pub(super) fn arrange(
     request: &Request,
     mut routes: Vec<Route>,
     restrictions: &Restrictions,
-) -> (Route, Tactics) {
-    let (mut tactics, table) = (Tactics::default(), request.table);
+) -> (Route, ScanOptions) {
+    let (mut options, table) = (ScanOptions::default(), request.table);
     let is_short = routes[0].is_unique && routes[0].spans <= FIRST_TRY_ENTRIES as f64;
     if is_short || table.layout.table.kind != TableKind::Stored {
-        return (routes.swap_remove(0), tactics);
+        return (routes.swap_remove(0), options);
     }
     let is_analyzed = request.estimator().is_analyzed();
     let best = match ordered_fallback(request, &routes) {
         Some(at) => {
             let (ordered, leader) = (routes.remove(at), routes.remove(0));
             let expected = if is_analyzed { 2.0 * leader.found } else { 0.0 };
-            tactics.head_start = FIRST_TRY_ENTRIES + (expected + leader.spans * 8.0) as usize;
-            tactics.rivals.push(leader.probes);
+            options.head_start = FIRST_TRY_ENTRIES + (expected + leader.spans * 8.0) as usize;
+            options.alternatives.push(leader.probes);
             ordered
         }
         None => routes.remove(0),
     };
     let stops_early = request.wanted.is_some() && best.backward.is_some();
-    tactics.pace = match (stops_early, is_analyzed) {
+    options.pace = match (stops_early, is_analyzed) {
         (true, _) => 4,
         (false, false) => 8,
         (false, true) => 20,
@@ -56,27 +56,27 @@ pub(super) fn arrange(
     let (same, mut others): (Vec<Route>, Vec<Route>) =
         routes.into_iter().partition(|it| it.index.is_some() && it.index == best.index);
     let few = same.into_iter().map(|it| it.probes).filter(|it| it.len() <= FEW_BRANCHES);
-    tactics.narrowings = few.filter(|it| it.len() > 1).take(NARROWINGS_MAX).collect();
+    options.narrowings = few.filter(|it| it.len() > 1).take(NARROWINGS_MAX).collect();
     // A plain read skips rows cheaply, but a locking one may need a request for each.
     if let Some(index) = best.index.filter(|_| table.lock.is_some()) {
-        tactics.narrowings.extend(unused_restrictions(request, index, restrictions));
+        options.narrowings.extend(unused_restrictions(request, index, restrictions));
     }
 
-    others.retain(|it| may_rival(request, &best, it));
+    others.retain(|it| is_alternative(request, &best, it));
     others.sort_by(|a, b| a.found.total_cmp(&b.found));
     if let Some(index) = best.index.filter(|&index| index != PRIMARY && !best.covering) {
         let checked = request.entry_conditions(index);
-        tactics.entries_decide = checked.len() == request.conditions.len();
+        options.entries_decide = checked.len() == request.conditions.len();
         let further = checked.into_iter().filter(|it| !is_searched(request, &best, it));
-        tactics.entry_filter = Expr::all(further.cloned().collect());
+        options.entry_filter = Expr::all(further.cloned().collect());
         if let Some(other) = others.first().filter(|it| pays_to_intersect(request, &best, it)) {
             let most = FIRST_TRY_ENTRIES + 2 * other.found as usize;
-            tactics.intersection = (!stops_early).then(|| (other.probes.clone(), most));
+            options.intersection = (!stops_early).then(|| (other.probes.clone(), most));
         }
     }
-    let room = RIVALS_MAX - tactics.rivals.len();
-    tactics.rivals.extend(others.into_iter().take(room).map(|it| it.probes));
-    (best, tactics)
+    let room = ALTERNATIVES_MAX - options.alternatives.len();
+    options.alternatives.extend(others.into_iter().take(room).map(|it| it.probes));
+    (best, options)
 }
 
 /// A probe that looks a column up uses only one of its restrictions. Returns a narrowing for each of
@@ -110,7 +110,8 @@ fn unused_restrictions(request: &Request, index: usize, all: &Restrictions) -> V
 }
 
 /// If the cheapest route needs a sort for a LIMIT, returns one that has the order. That is planned
-/// instead, with the cheapest as its leading rival, in case the latter finds far more than expected.
+/// instead, with the cheapest as its leading alternative, in case the latter finds far more than
+/// expected.
 fn ordered_fallback(request: &Request, routes: &[Route]) -> Option<usize> {
     let (best, table) = (&routes[0], request.table);
     let applies = request.wanted.is_some()
@@ -120,7 +121,7 @@ fn ordered_fallback(request: &Request, routes: &[Route]) -> Option<usize> {
         && best.is_restricted()
         && !best.is_unique
         && best.found <= LEADING_ROWS_MAX
-        && best.spans <= RIVAL_SPANS_MAX
+        && best.spans <= ALTERNATIVE_SPANS_MAX
         && best.probes.iter().all(|probe| probe.is_immediate() && !probe.is_correlated());
     let is_fit = |route: &Route| {
         route.backward.is_some()
@@ -137,10 +138,10 @@ fn has_known_order(layout: &Layout, index: usize) -> bool {
     index == PRIMARY || !(own.is_outdated || own.parts.iter().any(|part| is_virtual(part.column)))
 }
 
-fn may_rival(request: &Request, best: &Route, other: &Route) -> bool {
+fn is_alternative(request: &Request, best: &Route, other: &Route) -> bool {
     let layout = &request.table.layout;
     let keeps_order = match request.table.lock {
-        // A locking read takes the rival's place in the plan, and so its order.
+        // A locking read takes the alternative's place in the plan, and so its order.
         Some(_) => best.backward.is_none() || other.backward == best.backward,
         None => best.index.is_none_or(|index| has_known_order(layout, index)),
     };
@@ -148,7 +149,7 @@ fn may_rival(request: &Request, best: &Route, other: &Route) -> bool {
         ([best], [other]) => searches_more(layout, other, best),
         _ => true,
     };
-    keeps_order && says_more && other.spans <= RIVAL_SPANS_MAX
+    keeps_order && says_more && other.spans <= ALTERNATIVE_SPANS_MAX
 }
 
 /// Returns whether one probe restricts a column that another does not.

@@ -20,11 +20,11 @@ const FACTOR_MAX: f64 = 4.0;
 const ROWS_MIN: f64 = 10.0;
 
 #[derive(Default)]
-pub(crate) struct Premises {
-    premises: Vec<Premise>,
+pub(crate) struct Assumptions {
+    assumptions: Vec<Assumption>,
     tables: usize,
     sorts_for_limit: bool,
-    /// What `premises` gave when the plan was made.
+    /// What `assumptions` gave when the plan was made.
     planned: Vec<f64>,
     /// The conditions on parameters that the binder has decided, each with whether it holds.
     decided: Vec<(Expr, bool)>,
@@ -32,7 +32,7 @@ pub(crate) struct Premises {
     cx: Option<Context>,
 }
 
-enum Premise {
+enum Assumption {
     Rows {
         layout: Arc<Layout>,
         statistics: Arc<Statistics>,
@@ -43,7 +43,7 @@ enum Premise {
     Number(Expr),
 }
 
-impl Premises {
+impl Assumptions {
     /// Notes what the plan of a block will depend on.
     pub(super) fn note(&mut self, block: &Block) {
         self.note_tables(&block.from);
@@ -51,7 +51,7 @@ impl Premises {
             self.sorts_for_limit |= !block.order.is_empty();
             let numbers = [&limit.count].into_iter().chain(&limit.offset);
             let varying = numbers.filter(|number| number.as_constant().is_none());
-            self.premises.extend(varying.cloned().map(Premise::Number));
+            self.assumptions.extend(varying.cloned().map(Assumption::Number));
         }
     }
 
@@ -70,22 +70,22 @@ impl Premises {
             let conditions: Vec<Expr> = local.cloned().collect();
             if !conditions.is_empty() {
                 let (layout, first) = (table.layout.clone(), source.slots.start);
-                self.premises.push(Premise::Rows { layout, statistics, first, conditions });
+                self.assumptions.push(Assumption::Rows { layout, statistics, first, conditions });
             }
         }
     }
 
-    /// Takes the premises of a statement that has been planned.
-    pub fn of(slots: &mut Slots, has_parameters: bool, cx: &Context) -> Premises {
-        let mut noted = std::mem::take(&mut slots.premises);
+    /// Takes the assumptions of a statement that has been planned.
+    pub fn of(slots: &mut Slots, has_parameters: bool, cx: &Context) -> Assumptions {
+        let mut noted = std::mem::take(&mut slots.assumptions);
         noted.decided = std::mem::take(&mut slots.known.decided);
         if !has_parameters || noted.tables < 2 && !noted.sorts_for_limit {
-            noted.premises.clear();
+            noted.assumptions.clear();
         }
-        if noted.premises.is_empty() && noted.decided.is_empty() {
-            return Premises::default();
+        if noted.assumptions.is_empty() && noted.decided.is_empty() {
+            return Assumptions::default();
         }
-        noted.planned = noted.premises.iter().map(|it| it.estimate(&slots.known)).collect();
+        noted.planned = noted.assumptions.iter().map(|it| it.estimate(&slots.known)).collect();
         noted.cx = Some(cx.quiet());
         noted
     }
@@ -96,20 +96,20 @@ impl Premises {
         let Some(cx) = &self.cx else { return true };
         let known = Known::new(parameters, cx);
         self.decided.iter().all(|(condition, holds)| known.holds(condition) == Some(*holds))
-            && self.premises.iter().zip(&self.planned).all(|(premise, planned)| {
-                (1.0 / FACTOR_MAX..=FACTOR_MAX).contains(&(premise.estimate(&known) / planned))
+            && self.assumptions.iter().zip(&self.planned).all(|(assumption, planned)| {
+                (1.0 / FACTOR_MAX..=FACTOR_MAX).contains(&(assumption.estimate(&known) / planned))
             })
     }
 }
 
-impl Premise {
+impl Assumption {
     fn estimate(&self, known: &Known) -> f64 {
         let rows = match self {
-            Premise::Rows { layout, statistics, first, conditions } => {
+            Assumption::Rows { layout, statistics, first, conditions } => {
                 let estimator = Estimator::with(layout, Some(statistics), *first, known);
                 estimator.rows() * estimator.share(&conditions.iter().collect::<Vec<_>>())
             }
-            Premise::Number(number) => known
+            Assumption::Number(number) => known
                 .value(number)
                 .and_then(|it| it.to_f64(&Context::default()).ok())
                 .unwrap_or(0.0),

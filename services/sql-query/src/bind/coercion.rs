@@ -10,7 +10,7 @@ use sql_types::{Function, Kind, Type};
 use crate::ir::{Expr, Op};
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Reading {
+pub(super) enum Coercion {
     /// The value in the argument's own type.
     Converted,
     Double,
@@ -36,56 +36,56 @@ pub(super) fn compares(name: &str) -> bool {
 }
 
 /// How the call `name(args)` of the type `result` reads the argument `at`.
-pub(super) fn reading(name: &str, at: usize, result: &Type, args: &[Expr]) -> Reading {
+pub(super) fn coercion(name: &str, at: usize, result: &Type, args: &[Expr]) -> Coercion {
     let any = |test: fn(&Type) -> bool| args.iter().any(|arg| test(&arg.ty));
     let compares = compares(name);
     match name {
-        _ if integer_arguments(name).contains(&at) => Reading::Integer,
-        "export_set" if at == 0 || at == 4 => Reading::Integer,
+        _ if integer_arguments(name).contains(&at) => Coercion::Integer,
+        "export_set" if at == 0 || at == 4 => Coercion::Integer,
         // These work on the bytes of a binary string.
-        "bit_count" if args[0].ty.is_string() && !args[0].ty.is_text() => Reading::Converted,
-        "<<" | ">>" if at == 1 => Reading::Integer,
-        _ if BITWISE.contains(&name) && result.is_string() => Reading::Converted,
-        _ if BITWISE.contains(&name) => Reading::Integer,
-        "str_to_date" => Reading::Text,
-        "date_format" | "time_format" if at == 1 => Reading::Text,
+        "bit_count" if args[0].ty.is_string() && !args[0].ty.is_text() => Coercion::Converted,
+        "<<" | ">>" if at == 1 => Coercion::Integer,
+        _ if BITWISE.contains(&name) && result.is_string() => Coercion::Converted,
+        _ if BITWISE.contains(&name) => Coercion::Integer,
+        "str_to_date" => Coercion::Text,
+        "date_format" | "time_format" if at == 1 => Coercion::Text,
         // Its result is the text of this argument.
-        "nullif" if at == 0 && has_padded_branch(&args[0]) => Reading::Converted,
-        "sign" | "interval" | "as exact" => Reading::Double,
-        "format" if at == 0 => Reading::Double,
-        "from_unixtime" if at == 0 => Reading::Decimal,
-        "div" | "sec_to_time" | "maketime" => Reading::Decimal,
-        "not" | "xor" | "istrue" | "isfalse" => Reading::Number,
-        "date_add" | "date_sub" if at == 1 => interval_reading(&args[2]),
-        "timestampadd" if at == 1 => interval_reading(&args[0]),
-        "in" if args[1..].iter().all(|arg| arg.ty.is_numeric()) => Reading::Double,
-        _ if compares && any(|ty| ty.kind == Kind::Json) => Reading::Converted,
-        _ if COMPARING.contains(&name) && any(Type::is_numeric) => Reading::Double,
-        _ if compares && args[0].ty.is_numeric() => Reading::Number,
-        _ if compares && any(Type::is_numeric) => Reading::Operand,
-        _ if result.kind == Kind::Double => Reading::Double,
-        _ if text_arguments(name).is_some_and(|texts| texts.contains(&at)) => Reading::Text,
-        "elt" | "make_set" | "export_set" => Reading::Text,
-        "least" | "greatest" if result.is_string() && !any(Type::is_temporal) => Reading::Text,
-        "hex" if !args[0].ty.is_string() => Reading::Integer,
-        _ if Function::is_about_dates(name) => Reading::Date,
-        _ => Reading::Converted,
+        "nullif" if at == 0 && has_padded_branch(&args[0]) => Coercion::Converted,
+        "sign" | "interval" | "as exact" => Coercion::Double,
+        "format" if at == 0 => Coercion::Double,
+        "from_unixtime" if at == 0 => Coercion::Decimal,
+        "div" | "sec_to_time" | "maketime" => Coercion::Decimal,
+        "not" | "xor" | "istrue" | "isfalse" => Coercion::Number,
+        "date_add" | "date_sub" if at == 1 => interval_coercion(&args[2]),
+        "timestampadd" if at == 1 => interval_coercion(&args[0]),
+        "in" if args[1..].iter().all(|arg| arg.ty.is_numeric()) => Coercion::Double,
+        _ if compares && any(|ty| ty.kind == Kind::Json) => Coercion::Converted,
+        _ if COMPARING.contains(&name) && any(Type::is_numeric) => Coercion::Double,
+        _ if compares && args[0].ty.is_numeric() => Coercion::Number,
+        _ if compares && any(Type::is_numeric) => Coercion::Operand,
+        _ if result.kind == Kind::Double => Coercion::Double,
+        _ if text_arguments(name).is_some_and(|texts| texts.contains(&at)) => Coercion::Text,
+        "elt" | "make_set" | "export_set" => Coercion::Text,
+        "least" | "greatest" if result.is_string() && !any(Type::is_temporal) => Coercion::Text,
+        "hex" if !args[0].ty.is_string() => Coercion::Integer,
+        _ if Function::is_about_dates(name) => Coercion::Date,
+        _ => Coercion::Converted,
     }
 }
 
 /// How a cast to the type `to` reads `value`.
-pub(super) fn cast_reading(value: &Expr, to: &Type) -> Reading {
+pub(super) fn cast_coercion(value: &Expr, to: &Type) -> Coercion {
     let is_whole = to.is_integer() || to.kind == Kind::Year;
     match () {
         // It parses the text of a string itself.
-        () if is_whole && value.ty.is_string() && value.chooses() => Reading::Converted,
-        () if is_whole && matches!(value.op, Op::Coalesce) => Reading::Converted,
-        () if is_whole => Reading::Integer,
-        () if to.kind == Kind::Decimal => Reading::Decimal,
-        () if to.is_numeric() => Reading::Double,
-        () if to.is_temporal() => Reading::Date,
-        () if to.is_string() => Reading::Text,
-        () => Reading::Converted,
+        () if is_whole && value.ty.is_string() && value.chooses() => Coercion::Converted,
+        () if is_whole && matches!(value.op, Op::Coalesce) => Coercion::Converted,
+        () if is_whole => Coercion::Integer,
+        () if to.kind == Kind::Decimal => Coercion::Decimal,
+        () if to.is_numeric() => Coercion::Double,
+        () if to.is_temporal() => Coercion::Date,
+        () if to.is_string() => Coercion::Text,
+        () => Coercion::Converted,
     }
 }
 
@@ -94,11 +94,11 @@ fn has_padded_branch(value: &Expr) -> bool {
 }
 
 /// A unit with several parts, such as MINUTE_SECOND, takes a text.
-fn interval_reading(unit: &Expr) -> Reading {
+fn interval_coercion(unit: &Expr) -> Coercion {
     match unit.as_constant().and_then(|unit| unit.as_str()) {
-        Some(unit) if unit.contains('_') => Reading::Text,
-        Some(unit) if unit.eq_ignore_ascii_case("second") => Reading::Decimal,
-        _ => Reading::Integer,
+        Some(unit) if unit.contains('_') => Coercion::Text,
+        Some(unit) if unit.eq_ignore_ascii_case("second") => Coercion::Decimal,
+        _ => Coercion::Integer,
     }
 }
 
