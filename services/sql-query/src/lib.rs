@@ -1,11 +1,23 @@
 //! The parser, planner and executor of SQL, with MySQL's semantics.
 //!
-//! A statement passes through four stages:
+//! The modules are layers, which `cargo xtask tidy` enforces. Each uses only those listed before it.
 //!
-//! 1. [`syntax`] parses its bytes.
-//! 2. `bind` resolves names, checks privileges and gives every expression a type.
-//! 3. `plan` chooses the order of joins and the indexes, and yields a tree of operators.
-//! 4. `exec` pulls rows through that tree, and `write` changes rows and their index entries.
+//! | modules | what they do |
+//! | --- | --- |
+//! | `stack`, `errors`, [`syntax`] | parse a statement's bytes |
+//! | [`schema`], `values`, [`revision`], `fulltext`, [`layout`] | define tables and their stored form |
+//! | [`topics`], `settings`, `programs`, `session` | say what a statement needs from its connection |
+//! | `ir`, `indexed`, [`narrow`] | hold the expressions and operators that all stages share, and checks |
+//! | `plan` | chooses the order of joins and the indexes, and yields a tree of operators |
+//! | `bind` | resolves names, checks privileges, assigns types, and has each subquery planned |
+//! | `exec`, [`statistics`] | pull rows through the tree, and sample tables |
+//! | `write`, `dml` | change rows and index entries, and bind the statements that do so |
+//! | `statement`, [`partition`] | are the entry points, with EXPLAIN |
+//!
+//! A new **function** is one entry in a table of `sql_types` (`src/functions`), and needs
+//! `bind/call.rs` only if it skips arguments or has other special rules. A new **join operator** is
+//! a variant in `ir/operator.rs`, which `plan/steps.rs` estimates, `plan/join.rs` builds, `open` in
+//! `exec/mod.rs` gives a cursor, and `statement/explain.rs` describes.
 //!
 //! Operators do not pass rows to each other. A running statement has one array of *slots*, and
 //! every column of every table reference has its own slot. A scan writes the current row into its
@@ -16,13 +28,12 @@
 //! The crate knows neither sockets nor the stored catalog. It reaches both through [`Session`].
 
 mod bind;
+mod dml;
 mod errors;
-mod estimate;
 mod exec;
-mod explain;
-mod expr;
 mod fulltext;
 mod indexed;
+mod ir;
 pub mod layout;
 pub mod narrow;
 pub mod partition;
@@ -31,29 +42,33 @@ mod programs;
 pub mod revision;
 pub mod schema;
 mod session;
+mod settings;
+mod stack;
 mod statement;
 pub mod statistics;
 pub mod syntax;
 pub mod topics;
+mod values;
 mod write;
 
 pub use bind::row::{
     ExpressionInfo, check_new_expression, describe_expression, expression_calls, may_use_zone,
     unusual_form,
 };
-pub use bind::{BoundCall, expand_stored_view, expand_view, restate_view, variable_content};
-pub use bind::{native_name, with_stack};
+pub use bind::{BoundCall, expand_stored_view, expand_view, native_name, restate_view};
 pub use errors::store_error;
 pub use exec::{Spool, Spooled, serve_fragments};
 pub use indexed::has_offset;
-pub use plan::switches::Switches;
 pub use programs::{
-    Enclosing, Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent,
-    TriggerRows, is_about_one_row, store_local, table_in_use,
+    Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent, TriggerRows,
+    is_about_one_row, store_local, table_in_use,
 };
 pub use session::{
-    Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, Settings,
-    VariableScope,
+    Environment, Outcome, Privilege, Relation, ResultColumn, RowSink, Session, VariableScope,
 };
-pub use statement::{Call, Plan, Statement, evaluate, parse};
+pub use settings::{Enclosing, Settings, Switches};
+pub use stack::with_stack;
+pub use statement::{Plan, Statement, evaluate, parse};
+pub use syntax::Call;
+pub use values::variable_content;
 pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter};

@@ -5,7 +5,9 @@
 
 use sql_types::{Charset, Coercibility, Result, Type, recode};
 
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
+
+const COPYING: &str = "concat concat_ws elt export_set insert lpad make_set replace rpad";
 
 /// Returns whether such text and binary strings are both among the operands.
 pub(super) fn are_mixed<'e>(operands: impl Iterator<Item = &'e Expr> + Clone) -> bool {
@@ -42,7 +44,7 @@ pub(super) fn unmix(operation: &str, operands: Vec<Expr>) -> Result<Vec<Expr>> {
 /// Lets the collation of the first string win over those of the others, as it does in FIELD.
 pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
     let Some(first) = operands.first().map(|it| it.ty.clone()) else { return Ok(operands) };
-    if !operands.iter().any(|it| is_rival(&it.ty, &first)) {
+    if !operands.iter().any(|it| competes(&it.ty, &first)) {
         return Ok(operands);
     }
     let rank = |(at, operand): (usize, Expr)| -> Result<Expr> {
@@ -58,7 +60,7 @@ pub(super) fn prefer_first(operands: Vec<Expr>) -> Result<Vec<Expr>> {
 }
 
 /// Returns whether a string's collation could win over that of `first` in a comparison.
-pub(super) fn is_rival(other: &Type, first: &Type) -> bool {
+pub(super) fn competes(other: &Type, first: &Type) -> bool {
     first.is_string()
         && other.is_string()
         && other.collation != first.collation
@@ -67,24 +69,12 @@ pub(super) fn is_rival(other: &Type, first: &Type) -> bool {
 
 /// Makes a call fail if it would copy bytes that are not UTF-8 into its `result` of text.
 pub(super) fn require_text(name: &str, result: &Type, args: Vec<Expr>) -> Vec<Expr> {
-    const COPYING: [&str; 9] = [
-        "concat",
-        "concat_ws",
-        "elt",
-        "export_set",
-        "insert",
-        "lpad",
-        "make_set",
-        "replace",
-        "rpad",
-    ];
-    if !result.is_text() || !COPYING.contains(&name) {
+    if !result.is_text() || !COPYING.split(' ').any(|it| it == name) {
         return args;
     }
     let check = |arg: Expr| {
-        let ty = arg.ty.clone();
         let is_unchecked = is_in(&arg, Charset::Binary) && !matches!(arg.op, Op::ValidText);
-        if is_unchecked { Expr::new(Op::ValidText, vec![arg], ty) } else { arg }
+        if is_unchecked { arg.wrapped(Op::ValidText) } else { arg }
     };
     args.into_iter().map(check).collect()
 }

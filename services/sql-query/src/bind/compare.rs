@@ -7,17 +7,17 @@ use sql_types::{Comparator, Error, Kind, Result, Type};
 use super::Binder;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
-use super::date_readings::{dates_for_call, dates_without_nulls};
+use super::coercion::Coercion;
+use super::date_coercion::{dates_for_call, dates_without_nulls};
 use super::expression::wrong_width;
 use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
-use super::readings::Reading;
 use super::wide::list_comparator;
-use crate::expr::{CacheId, Comparison, Expr, InList, Op};
-use crate::plan::logical::{Block, Item, SourceKind};
-use crate::plan::{Alternatives, Joinable, Limit, Membership};
-use crate::syntax::too_deep;
-use crate::syntax::tree as ast;
+use crate::ir::{
+    Alternatives, Block, CacheId, Comparison, Expr, InList, Item, Joinable, Limit, Membership, Op,
+    SourceKind,
+};
+use crate::syntax::{too_deep, tree as ast};
 
 /// A longer list of constants is searched through a hash table.
 const SHORT_LIST_MAX: usize = 8;
@@ -94,17 +94,18 @@ impl<'a> Binder<'a> {
         for (value, item) in left.iter().cycle().zip(&values) {
             self.record("in", [value, item]);
         }
-        let comparators = left.iter().zip(common).map(|(a, b)| match self.session {
-            Some(_) => list_comparator(a, b),
-            None => Comparator::new(&a.ty, b),
-        });
+        let comparators =
+            left.iter().zip(common).map(|(a, b)| match self.privileges.has_session() {
+                true => list_comparator(a, b),
+                false => Comparator::new(&a.ty, b),
+            });
         let comparators = comparators.collect::<Result<_>>()?;
         if left.len() == 1 {
             left = self.convertible("in", [left, values].concat())?;
             values = left.split_off(1);
         }
         if left.len() == 1 && values.iter().all(|value| value.ty.is_numeric()) {
-            left = left.into_iter().map(|value| deliver(value, Reading::Double)).collect();
+            left = left.into_iter().map(|value| deliver(value, Coercion::Double)).collect();
         }
         for (value, item) in left.iter_mut().zip(&values) {
             *value = dates_for_call("in", vec![value.clone(), item.clone()]).swap_remove(0);
@@ -115,7 +116,7 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn exists(&mut self, query: &'a ast::Query) -> Result<Expr> {
-        self.session("a subquery")?;
+        self.privileges.session("a subquery")?;
         let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
         if let Some(edits) = &mut self.edits {
             super::view::keep_stars(edits, query);
@@ -127,14 +128,14 @@ impl<'a> Binder<'a> {
         let joinable = Joinable::of(&block, true).filter(|_| self.may_rewrite(&dependencies));
         let joinable_in_write = Joinable::in_write(&block, true);
         let alternatives = Alternatives { joinable, joinable_in_write, ..Alternatives::default() };
-        let subquery = self.plan_with(first_row_of(block), alternatives, dependencies);
+        let subquery = self.plan_subquery(first_row_of(block), alternatives, dependencies);
         Expr::new(Op::Exists(subquery), Vec::new(), Type::boolean().not_null())
     }
 
     /// Binds `left operator ANY (query)`, which includes IN, or the same with ALL.
     pub(super) fn quantified(&mut self, test: &'a ast::Quantified) -> Result<Expr> {
         let ast::Quantified { ref left, operator, all, ref query } = *test;
-        self.session("a subquery")?;
+        self.privileges.session("a subquery")?;
         let comparison = Comparison::named(operator);
         let comparison = comparison.ok_or_else(|| Error::syntax("<=> cannot take ANY or ALL"))?;
         // All rows pass a comparison unless any row fails it.
@@ -183,7 +184,7 @@ impl<'a> Binder<'a> {
             } else if comparison == Comparison::Equal && block.is_in_write {
                 alternatives.joinable_in_write = Joinable::in_write(&block, false);
             }
-            let subquery = self.plan_with(block, alternatives, dependencies);
+            let subquery = self.plan_subquery(block, alternatives, dependencies);
             let ty = Type::boolean().with_nullable(nullable);
             Expr::new(Op::Any(subquery, comparison, comparators), left, ty)
         };
@@ -197,7 +198,7 @@ impl<'a> Binder<'a> {
         mut block: Block,
         mut dependencies: super::Dependencies,
     ) -> Result<Expr> {
-        dependencies.outer.extend(crate::expr::slots_of(&left));
+        dependencies.outer.extend(crate::ir::slots_of(&left));
         for (value, item) in left.into_iter().zip(&block.items) {
             block.from.conditions.push(self.function("=", vec![item.expr.clone(), value])?);
         }

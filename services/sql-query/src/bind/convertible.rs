@@ -11,7 +11,8 @@ use sql_types::{Charset, Comparator, Context, Error, Kind, Result, Type, Value};
 
 use super::Binder;
 use super::charsets::is_in;
-use crate::expr::{Expr, Op};
+use crate::ir::{Expr, Op};
+use crate::values::check_charset;
 
 /// Bytes that are not UTF-8 are no error here. They match no text.
 const MATCHING: [&str; 4] = ["=", "<=>", "like", "find_in_set"];
@@ -57,7 +58,7 @@ impl Binder<'_> {
         let Some(charset) = deciding.and_then(common_charset) else { return Ok(args) };
         let is_utf8 = matches!(charset, Charset::Utf8mb3 | Charset::Utf8mb4);
         let check = |arg: Expr| match is_utf8 && !MATCHING.contains(&name) && may_be_invalid(&arg) {
-            true => Ok(checked(Op::ValidText, arg)),
+            true => Ok(arg.wrapped(Op::ValidText)),
             false => within(charset, arg, code),
         };
         args.into_iter().map(check).collect()
@@ -103,26 +104,10 @@ impl Binder<'_> {
     }
 
     fn is_stored(&self) -> bool {
-        (self.session.is_none() && !self.is_new) || self.in_view || self.edits.is_some()
+        (!self.privileges.has_session() && !self.origin.is_new)
+            || self.origin.in_view
+            || self.edits.is_some()
     }
-}
-
-/// Fails with the error `code` if `value` has a character that `charset` lacks.
-pub(crate) fn check_charset(
-    value: &Value,
-    charset: Charset,
-    code: u16,
-    cx: &Context,
-) -> Result<()> {
-    let Some(lacking) = value.to_text(cx).chars().find(|&it| !charset.contains(it)) else {
-        return Ok(());
-    };
-    let message = format!(
-        "Cannot convert '{lacking}' to {}, which is the character set of another operand; \
-         convert that one with CONVERT(... USING utf8mb4)",
-        charset.name()
-    );
-    Err(Error::new(code, message))
 }
 
 /// Fails if a literal is part of an operand that gets a character set which cannot hold it.
@@ -152,8 +137,8 @@ fn within(charset: Charset, operand: Expr, code: u16) -> Result<Expr> {
     }
     match &operand.op {
         Op::Constant(value) => check_charset(value, charset, code, &Context::default())?,
-        Op::Parameter(_) => return Ok(checked(Op::ValidIn(charset, 3988), operand)),
-        _ => return Ok(checked(Op::ValidIn(charset, code), operand)),
+        Op::Parameter(_) => return Ok(operand.wrapped(Op::ValidIn(charset, 3988))),
+        _ => return Ok(operand.wrapped(Op::ValidIn(charset, code))),
     }
     Ok(operand)
 }
@@ -165,11 +150,6 @@ fn mix_code(count: usize) -> u16 {
         3 => 1270,
         _ => 1271,
     }
-}
-
-fn checked(check: Op, operand: Expr) -> Expr {
-    let ty = operand.ty.clone();
-    Expr::new(check, vec![operand], ty)
 }
 
 fn may_be_invalid(operand: &Expr) -> bool {

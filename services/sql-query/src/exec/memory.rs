@@ -9,7 +9,7 @@ use resources::Interrupt;
 use resources::memory::Charge;
 use sql_types::{Error, Result, Value};
 
-use crate::session::Settings;
+use crate::settings::Settings;
 
 /// What a row costs beyond its key and values: vectors and a place in a hash table.
 const ROW_OVERHEAD_BYTES: usize = 80;
@@ -56,14 +56,12 @@ impl Reservation {
         if self.add(bytes) <= self.memory.bytes_max {
             return Ok(self.charge(bytes)?);
         }
-        Err(Error::new(
-            3170,
-            format!(
-                "Memory capacity of {} bytes for one statement exceeded by {user}; add a \
+        let message = format!(
+            "Memory capacity of {} bytes for one statement exceeded by {user}; add a \
                  condition or an index so that the statement keeps fewer rows",
-                self.memory.bytes_max
-            ),
-        ))
+            self.memory.bytes_max
+        );
+        Err(Error::new(3170, message))
     }
 
     /// Adds bytes, and returns whether the operator should now move its rows to disk.

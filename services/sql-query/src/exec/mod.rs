@@ -8,27 +8,27 @@
 //! future only if it has to wait. A long scan passes its pages through one loop (`bulk`), or has
 //! the leaders of its shards do that (`fragment`).
 
+mod adaptive;
 mod aggregate;
 mod bulk;
-mod date_readings;
+mod date_coercion;
 mod eval;
 mod fold;
 mod fragment;
 mod frames;
+pub(crate) mod index_trial;
 mod join;
 mod json_table;
 mod key_sets;
 mod lookup;
 mod loose;
+mod memo;
 pub(crate) mod memory;
 mod outdated_offsets;
 mod pages;
 mod ranges;
 mod read_committed;
-mod remembered;
-pub(crate) mod rivals;
 mod scan;
-mod second_plans;
 mod sets;
 mod simple;
 mod sorted_file;
@@ -36,6 +36,7 @@ pub(crate) mod sorter;
 mod spill;
 mod spool;
 mod subquery;
+mod text_search;
 mod topic;
 mod window;
 
@@ -51,16 +52,16 @@ use sql_types::work::{report, spend};
 use sql_types::{Context, Error, Result, Value, key};
 use tokio::time::Instant;
 
-use crate::bind::with_stack;
 use crate::errors::too_many_rows;
-use crate::expr::{CacheId, Expr, Op, Slot};
-use crate::fulltext::Searches;
-use crate::plan::{Limit, Node, Operator, SortKey};
-use crate::session::{Environment, Session, Settings};
+use crate::ir::{CacheId, Expr, Limit, Node, Op, Operator, Slot, SortKey};
+use crate::session::{Environment, Session};
+use crate::settings::Settings;
+use crate::stack::with_stack;
 pub use fragment::serve_fragments;
 use fragment::{Contribution, Reduction};
 use memory::Memory;
 pub use spool::{Spool, Spooled};
+use text_search::Searches;
 
 /// After this many rows, a statement checks whether it was cancelled.
 const ROWS_BETWEEN_CHECKS: u32 = 512;
@@ -102,8 +103,8 @@ pub(crate) struct Run<'a> {
     folded: fold::Folded,
     kept: HashMap<CacheId, Value>,
     results: Cache<Option<Vec<Value>>>,
-    remembered: remembered::Remembered,
-    second_plans: second_plans::SecondPlans,
+    memo: memo::Memo,
+    adaptive: adaptive::Adaptive,
     sets: Cache<Arc<subquery::RowSet>>,
     tables: Cache<Arc<lookup::RowTable>>,
     /// The rows that the last round of each recursive query added.
@@ -169,8 +170,8 @@ impl<'a> Run<'a> {
             folded: fold::Folded::default(),
             kept: HashMap::new(),
             results: Cache(HashMap::new()),
-            remembered: remembered::Remembered::default(),
-            second_plans: second_plans::SecondPlans::default(),
+            memo: memo::Memo::default(),
+            adaptive: adaptive::Adaptive::default(),
             sets: Cache(HashMap::new()),
             tables: Cache(HashMap::new()),
             working: HashMap::new(),
@@ -218,15 +219,15 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns a context with the statement's settings in which every warning is an error. It is
+    /// Makes every warning an error, and returns the context that the caller must put back. It is
     /// for evaluations that the result does not need, and that are given up if they fail.
-    fn trial_context(&self) -> Context {
+    fn begin_trial(&mut self) -> Context {
         let mut trial = self.cx.quiet();
         (trial.clock, trial.strict) = (self.cx.clock, true);
         trial.collation = self.cx.collation;
         trial.max_allowed_packet = self.cx.max_allowed_packet;
         trial.div_precision_increment = self.cx.div_precision_increment;
-        trial
+        std::mem::replace(self.cx, trial)
     }
 
     pub fn save(&self, slots: &[Slot]) -> Vec<Value> {
@@ -409,7 +410,7 @@ fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
             Box::new(Virtual { table, first: *first, equal, rows: None })
         }
         Operator::Topic(scan) => Box::new(topic::TopicCursor { scan, rows: None }),
-        Operator::JsonTable(table) => Box::new(json_table::JsonCursor::new(table)),
+        Operator::JsonTable(table) => Box::new(json_table::JsonCursor { table, rows: None }),
         Operator::Shared { query, first, .. } => Box::new(lookup::SharedCursor::new(query, *first)),
         Operator::Working { id, first, .. } => {
             Box::new(sets::Working { id: *id, first: *first, position: 0 })
@@ -427,9 +428,7 @@ fn open<'p>(node: &'p Node) -> Box<dyn Advance + 'p> {
         }
         Operator::Lookup(lookup) => Box::new(lookup::LookupCursor::new(lookup)),
         Operator::Aggregate(aggregation) => Box::new(aggregate::AggregateCursor::new(aggregation)),
-        Operator::Decorrelated(plan) => {
-            Box::new(second_plans::DecorrelatedCursor { plan: Some(plan) })
-        }
+        Operator::Decorrelated(plan) => Box::new(adaptive::DecorrelatedCursor { plan: Some(plan) }),
         Operator::Window(window) => Box::new(window::WindowCursor::new(window)),
         Operator::Sort(sort) => Box::new(simple::Sorting { sort, sorted: None }),
         Operator::Distinct { input, keys, saved } => {

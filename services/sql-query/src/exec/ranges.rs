@@ -13,9 +13,9 @@ use super::key_sets::{beside_limit, first_values, outside};
 use super::outdated_offsets::refuse_outdated;
 use super::scan::{Found, Locking};
 use crate::errors::store_error;
-use crate::expr::{Expr, Slot};
+use crate::ir::{Bound, Choice, Expr, Lock, Probe, Scan, Slot};
 use crate::layout::{Layout, PRIMARY, Part};
-use crate::plan::{Bound, Choice, Lock, Probe, Scan, key_parts};
+use crate::plan::key_parts;
 use crate::schema::TableKind;
 use crate::topics::MAY_USE_GROUP;
 
@@ -61,7 +61,7 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
         run.session.count_table_scan();
     }
     let mut spans = spans_of(&scan.layout, &scan.probes, run).await?;
-    if !scan.tactics.narrowings.is_empty() {
+    if !scan.options.narrowings.is_empty() {
         spans = Box::pin(narrowed(scan, spans, |_| true, run)).await;
     }
     let locks = scan.lock.is_some() || run.transaction.isolation() == Isolation::Serializable;
@@ -79,8 +79,7 @@ pub(super) async fn optional_spans(
     probes: &[Probe],
     run: &mut Run<'_>,
 ) -> Option<Vec<Span>> {
-    let trial = run.trial_context();
-    let own = std::mem::replace(run.cx, trial);
+    let own = run.begin_trial();
     let spans = spans_of(layout, probes, run).await;
     *run.cx = own;
     spans.ok()
@@ -105,8 +104,7 @@ pub(super) async fn spans_for_rows(
     rows: Vec<Vec<Value>>,
     run: &mut Run<'_>,
 ) -> Result<Vec<Span>> {
-    let (trial, current, mut all) = (run.trial_context(), run.save(slots), Vec::new());
-    let own = std::mem::replace(run.cx, trial);
+    let (own, current, mut all) = (run.begin_trial(), run.save(slots), Vec::new());
     for row in rows {
         run.restore(slots, row);
         if let Ok(spans) = spans_of(&scan.layout, &scan.probes, run).await {
@@ -152,7 +150,7 @@ async fn narrowed(
     is_usable: fn(&Probe) -> bool,
     run: &mut Run<'_>,
 ) -> Vec<Span> {
-    for probes in &scan.tactics.narrowings {
+    for probes in &scan.options.narrowings {
         if probes.iter().all(is_usable)
             && let Some(allowed) = optional_spans(&scan.layout, probes, run).await
         {

@@ -9,8 +9,7 @@ use super::memory::{Reservation, row_bytes};
 use super::simple::Replay;
 use super::sorter::{Sorted, Sorter};
 use super::{Advance, Cursor, Next, Run};
-use crate::expr::{CacheId, Expr, Slot};
-use crate::plan::{Difference, Node, Recursive};
+use crate::ir::{CacheId, Difference, Expr, Node, Recursive, Slot};
 
 /// Streams rows while their keys fit into memory. Later rows are sorted by key to drop the
 /// duplicates among them, and then by their position to get their order back.
@@ -245,13 +244,11 @@ impl Advance for RecursiveCursor<'_> {
 }
 
 fn too_many_rounds(rounds: u64) -> Error {
-    Error::new(
-        3636,
-        format!(
-            "Recursive query aborted after {rounds} iterations. Try increasing \
+    let message = format!(
+        "Recursive query aborted after {rounds} iterations. Try increasing \
          @@cte_max_recursion_depth to a larger value."
-        ),
-    )
+    );
+    Error::new(3636, message)
 }
 
 pub(super) struct Working {

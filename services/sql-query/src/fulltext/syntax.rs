@@ -8,10 +8,11 @@
 
 use sql_types::{Error, Result};
 
+use super::ngram_syntax;
 use super::query::{Operand, Operator, Query, Step, check_depth};
 use super::words::{TOKEN_MAX, TOKEN_MIN, Tokenizer};
-use super::{SearchMode, ngram_syntax};
 use crate::schema::TextParser;
+use crate::syntax::tree::SearchMode;
 
 const SIGNS: &str = "*()+-<>~@";
 
@@ -31,7 +32,7 @@ struct Parser<'a> {
     query: Query,
 }
 
-pub(super) fn parse(text: &str, mode: SearchMode, tokenizer: &Tokenizer) -> Result<Query> {
+pub(crate) fn parse(text: &str, mode: SearchMode, tokenizer: &Tokenizer) -> Result<Query> {
     let is_boolean = mode == SearchMode::Boolean;
     if tokenizer.parser == TextParser::Ngram {
         return ngram_syntax::parse(text, is_boolean, tokenizer);

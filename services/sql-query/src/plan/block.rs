@@ -1,22 +1,22 @@
 //! Plans the clauses that follow the joins of a SELECT.
 
+use super::Slots;
 use super::decorrelate::Candidate;
 use super::derived::plan_derived;
 use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
 };
 use super::join::Goal;
-use super::logical::{Block, Item};
-use super::{
-    Aggregation, Grouping, Limit, Node, Operator, Rows, Slots, Sort, SortKey, Window, WindowCalls,
+use crate::ir::{
+    AggregateCall, Aggregation, Block, Expr, Grouping, Item, Limit, Node, Operator, Rows, Slot,
+    Sort, SortKey, Window, WindowCalls, slots_of,
 };
-use crate::expr::{Expr, Slot, slots_of};
 
 /// Plans a query. `repeated` says that it will run once for each row of another.
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
     block.order.retain(|key| !key.expr.is_fixed());
     plan_derived(&mut block, slots);
-    slots.premises.note(&block);
+    slots.assumptions.note(&block);
     let later = later_slots(&block);
     let from_slots: Vec<Slot> =
         later.iter().copied().filter(|&slot| block.from.owns(slot)).collect();
@@ -85,7 +85,7 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
     }
     if let Some(limit) = limit {
         if let Some(scan) = lone_scan(&mut node).filter(|scan| scan.limit.is_some()) {
-            scan.tactics.skips_offset = scan.tactics.entries_decide && limit.offset.is_some();
+            scan.options.skips_offset = scan.options.entries_decide && limit.offset.is_some();
         }
         let rows = node.rows.min(limit.estimate(slots));
         node = Node::new(Operator::Limit { input: Box::new(node), limit }, rows);
@@ -130,7 +130,7 @@ pub(super) fn aggregate(
     mut sorted: bool,
 ) -> Node {
     // Programs expect the groups of GROUP_CONCAT and DISTINCT aggregates in order, as in MySQL.
-    let sorts = |call: &super::AggregateCall| call.distinct || call.name == "group_concat";
+    let sorts = |call: &AggregateCall| call.distinct || call.name == "group_concat";
     sorted |= keys.is_empty();
     if !sorted && (grouping.rollup.is_some() || grouping.calls.iter().any(sorts)) {
         let read = grouping.calls.iter().flat_map(|call| call.exprs()).chain(&grouping.keys);

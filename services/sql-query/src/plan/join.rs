@@ -6,17 +6,19 @@ use sql_types::Comparator;
 
 use super::access::Access;
 use super::graph::{Graph, Members, Vertex};
-use super::keyed::{self, Keyed};
-use super::logical::{Joined, Source, SourceKind, Stored};
+use super::keyed::{self};
 use super::order::{Step, Want};
 use super::plain::are_keys;
 use super::semi::{Driver, Semi};
 use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
-use super::{JoinKey, Limit, Lookup, Node, Operator, Scan, Slots, SortKey, initializers, topic};
-use crate::bind::with_stack;
-use crate::expr::{CacheId, Expr, Slot};
+use super::{Slots, initializers, topic};
+use crate::ir::{
+    CacheId, Expr, JoinKey, Joined, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan,
+    Slot, SortKey, Source, SourceKind, Stored,
+};
 use crate::layout::{Decoder, PRIMARY};
 use crate::schema::TableKind;
+use crate::stack::with_stack;
 
 /// What the query would like of its joins.
 #[derive(Clone, Copy, Default)]
@@ -281,17 +283,16 @@ fn scan(
     // A lock is taken on the row itself, so the row is read anyway.
     let covering = access.covering && table.lock.is_none();
     // The executor may have to check that an index entry still belongs to its row.
-    let rivals = access.tactics.rivals.iter().flatten().filter(|_| table.lock.is_some());
-    let secondary = access.probes.iter().chain(rivals).filter(|probe| probe.index != PRIMARY);
+    let alternatives =
+        access.options.alternatives.iter().flatten().filter(|_| table.lock.is_some());
+    let secondary = access.probes.iter().chain(alternatives).filter(|probe| probe.index != PRIMARY);
     let parts = secondary.flat_map(|probe| &table.layout.indexes[probe.index].parts);
     let is_read = |at| slots.is_used(first + at) || parts.clone().any(|part| part.column == at);
     let computes = table.computed.iter().any(|(at, _)| is_read(*at));
     let decoder = Decoder::new(&table.layout.table, |at| computes || is_filtered || is_read(at));
     // MySQL's read is not semi-consistent if its rows are sorted.
     let lock = table.lock.map(|lock| match (lock.conflict, access.backward) {
-        (super::OnConflict::WaitIfMatching, None) => {
-            super::Lock { conflict: super::OnConflict::Wait, ..lock }
-        }
+        (OnConflict::WaitIfMatching, None) => Lock { conflict: OnConflict::Wait, ..lock },
         _ => lock,
     });
     let scan = Scan {
@@ -308,7 +309,7 @@ fn scan(
         filter: topic::guarded(visible, Expr::all(conditions)),
         lock,
         limit,
-        tactics: access.tactics,
+        options: access.options,
         cost: access.cost,
     };
     Node::new(Operator::Scan(Box::new(scan)), access.rows)

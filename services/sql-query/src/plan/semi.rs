@@ -10,45 +10,23 @@
 
 use std::sync::Arc;
 
-use sql_types::{Kind, Type, Value};
+use sql_types::{Type, Value};
 
+use super::Slots;
 use super::copy::copy;
+use super::correlation::link_sides;
 use super::graph::Graph;
-use super::logical::{Block, Item, Joined, Source, SourceKind};
-use super::membership::Membership;
 use super::order::Want;
 use super::plain::{are_alike, call, tested};
 use super::simplify::{simplify, tests_outside};
-use super::{Grouping, Limit, Lock, Rows, Slots};
-use crate::expr::{CacheId, Comparison, Expr, Op, Slot, Subquery, slots_of};
+use crate::ir::{
+    Block, Comparison, Expr, Grouping, Item, Joinable, Joined, Limit, Lock, Op, Slot, Source,
+    SourceKind, Subquery, slots_of,
+};
 
 /// Each level is planned again for the levels above it, so these bound the time of planning.
 pub(super) const DEPTH_MAX: usize = 2;
 pub(super) const SUBQUERIES_MAX: usize = 16;
-
-/// What may take the place of a subquery's own plan.
-#[derive(Default)]
-pub(crate) struct Alternatives {
-    pub joinable: Option<Joinable>,
-    /// The same in a statement that changes rows.
-    pub joinable_in_write: Option<Joinable>,
-    pub membership: Option<Membership>,
-    /// Whether an index may be searched for the rows of an IN that has several columns.
-    pub gives_tuples: bool,
-    /// If the planner has made this IN: the condition that decides if its rows raise anything.
-    pub fallback: Option<Expr>,
-    /// Whether its results are kept for other outer values than the last.
-    pub is_remembered: bool,
-    /// Whether not even the last result is kept. A function may have effects although it is declared
-    /// DETERMINISTIC, and MySQL runs a correlated subquery for each row.
-    pub runs_for_each_row: bool,
-}
-
-/// The tables, conditions and columns of a subquery that only joins and filters.
-pub(crate) struct Joinable {
-    pub(super) from: Joined,
-    pub(super) items: Vec<Expr>,
-}
 
 impl Joinable {
     /// `is_exists` says that only the existence of a row matters.
@@ -229,15 +207,7 @@ impl Rewrite<'_> {
         }
         let (mut keys, mut links) = (Vec::new(), Vec::new());
         for condition in &connecting {
-            let Some(("=", [a, b])) = condition.as_call() else { return None };
-            let is_inner = |side: &Expr| side.reads(|slot| inner.owns(slot));
-            let (key, value) = if is_inner(a) { (a, b) } else { (b, a) };
-            let is_key = is_inner(key) && !key.reads(|slot| !inner.owns(slot)) && !is_inner(value);
-            // A computed decimal may have more digits than its type shows.
-            let is_exact = key.as_slot().is_some() || key.ty.kind != Kind::Decimal;
-            if condition.waits || !is_key || !is_exact || !are_alike(&a.ty, &b.ty) {
-                return None;
-            }
+            let (key, value) = link_sides(condition, inner)?;
             let slot = self.slots.allocate_used();
             links.push(call("=", vec![Expr::slot(slot, key.ty.clone()), value.clone()])?);
             keys.push((slot, key.clone()));
@@ -282,13 +252,7 @@ pub(super) fn exists(mut inner: Joined, outer: Vec<Slot>, depth: usize, slots: &
     let limit = Limit::one();
     let want = Want::new(&[], Some(&limit), !outer.is_empty(), slots);
     let node = Graph::new(inner, depth, slots).build(want, slots).0;
-    let subquery = Subquery {
-        id: CacheId::new(),
-        rows: Rows { node, outputs: Vec::new(), columns: Vec::new() },
-        outer,
-        volatile: false,
-        alternatives: Alternatives::default(),
-    };
+    let subquery = Subquery::derived(node, Vec::new(), outer);
     Expr::new(Op::Exists(Arc::new(subquery)), Vec::new(), Type::boolean().not_null())
 }
 

@@ -24,9 +24,9 @@ use crate::errors::store_error;
 use crate::exec::Run;
 use crate::exec::ranges::{Span, spans_for_rows};
 use crate::exec::read_committed::only;
-use crate::expr::{Slot, slots_of};
+use crate::ir::{OnConflict, Probe, Scan, Slot, slots_of};
 use crate::layout::PRIMARY;
-use crate::plan::{OnConflict, Probe, Scan, key_parts};
+use crate::plan::key_parts;
 use crate::schema::TableKind;
 
 /// A scan gets batches once it has been opened so often. This is also the size of the first batch.
@@ -91,8 +91,7 @@ pub(in crate::exec) fn announce<'r>(
     conditions.retain(|it| !it.waits && !it.volatile);
 
     // A row that raises anything is left to the scan.
-    let (trial, mut values, mut count) = (run.trial_context(), Vec::new(), 0);
-    let own = std::mem::replace(run.cx, trial);
+    let (own, mut values, mut count) = (run.begin_trial(), Vec::new(), 0);
     for row in rows {
         count += 1;
         let is_loaded = row.whole && row.load(scan, run).is_ok();
@@ -167,7 +166,7 @@ fn outer_slots(scan: &Scan) -> Vec<Slot> {
 /// Returns how many rows of each range a batch locks, unless the scan is sure to read them all.
 fn rows_per_range(scan: &Scan, wanted: Option<usize>) -> Option<usize> {
     let Some(wanted) = wanted else {
-        return (!scan.tactics.rivals.is_empty()).then_some(SHORT_PAGE_ROWS);
+        return (!scan.options.alternatives.is_empty()).then_some(SHORT_PAGE_ROWS);
     };
     let probe = &scan.probes[0];
     let searched = probe.equal.len() + usize::from(!probe.bounds.is_empty());
@@ -185,7 +184,7 @@ impl Batch {
         let is_whole =
             |span: &Span| self.first_keys(&span.range, scan).as_ref() == Some(&span.range);
         // Another index may serve a long range better.
-        if !scan.tactics.rivals.is_empty() && !spans.iter().all(is_whole) {
+        if !scan.options.alternatives.is_empty() && !spans.iter().all(is_whole) {
             return rows;
         }
         let mut done = 0;

@@ -10,8 +10,8 @@ use sql_types::Result;
 use super::{Found, Locking};
 use crate::errors::store_error;
 use crate::exec::ranges::Span;
+use crate::ir::Scan;
 use crate::layout::PRIMARY;
-use crate::plan::Scan;
 
 /// How many keys one request reads or locks, and how many ranges are read at once.
 pub(in crate::exec) const KEYS_PER_REQUEST: usize = 512;
@@ -41,18 +41,9 @@ pub(super) struct Reader<'p> {
 
 impl<'p> Reader<'p> {
     pub fn new(scan: &'p Scan) -> Reader<'p> {
-        let (spans, opened, locking, verifies, wanted, step, reads_ahead) = Default::default();
-        Reader {
-            scan,
-            spans,
-            opened,
-            locking,
-            verifies,
-            wanted,
-            step,
-            reads_ahead,
-            spares_missing: false,
-        }
+        let (spans, opened, locking, verifies, wanted, step) = Default::default();
+        let (reads_ahead, spares_missing) = (false, false);
+        Reader { scan, spans, opened, locking, verifies, wanted, step, reads_ahead, spares_missing }
     }
 
     pub fn is_finished(&self) -> bool {
