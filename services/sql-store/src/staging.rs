@@ -7,6 +7,7 @@ use crate::layout::{self, Field, HolderId, KeyWrite, Staged};
 use crate::layout::{fits, size};
 use crate::message::Body;
 use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result};
+use base::ClusterVersion;
 use bytes::{Bytes, BytesMut};
 use handle::db::Database;
 
@@ -112,6 +113,12 @@ impl<'a> Stager<'a> {
 
     async fn put(&mut self, chunk: Bytes) -> Result<()> {
         let index = self.staged.write_chunks + self.staged.event_chunks;
+        // A manager of 0.2 could not read it.
+        let chunk = if self.db.cluster_version() >= ClusterVersion::V0_3 {
+            layout::compress(chunk)
+        } else {
+            chunk
+        };
         self.chunks.push((layout::staged_key(self.holder, index), chunk));
         let bytes: usize = self.chunks.iter().map(|(_, chunk)| chunk.len()).sum();
         if bytes >= self.options.chunk_bytes() { self.flush().await } else { Ok(()) }

@@ -343,6 +343,25 @@ impl Database {
         self.swap(bucket, key, *version, &write, &rest).await
     }
 
+    /// The same at less cost for many different keys that are set. The first has the expected version.
+    pub async fn set_all_if(
+        &self,
+        bucket: &Bucket,
+        expected: Version,
+        mut pairs: impl Iterator<Item = (Bytes, Bytes)>,
+    ) -> Result<Version, Error> {
+        let (key, value) = pairs.next().expect("a key is expected");
+        let writes = pairs.map(|(key, value)| (bucket.clone(), key, Write::set(value))).collect();
+        self.swap(
+            bucket,
+            &key,
+            expected,
+            &Write::set(value),
+            &Commit { writes, ..Commit::default() },
+        )
+        .await
+    }
+
     /// Adds to a counter without conflicting with other additions, and returns its new value. A
     /// counter is a decimal number as text, and a missing one counts as 0.
     pub async fn add(&self, bucket: &Bucket, key: impl Word, amount: i64) -> Result<i64, Error> {

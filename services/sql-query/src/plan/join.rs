@@ -14,7 +14,7 @@ use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
 use super::{Slots, initializers, topic};
 use crate::ir::{
     CacheId, Expr, JoinKey, Joined, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan,
-    Slot, SortKey, Source, SourceKind, Stored,
+    Slot, SortKey, Source, SourceKind, Stored, Strength,
 };
 use crate::layout::{Decoder, PRIMARY};
 use crate::schema::TableKind;
@@ -280,8 +280,9 @@ fn scan(
     let first = source.slots.start;
     let visible = topic::visible_offsets(&table.layout.table, first);
     let is_filtered = visible.is_some();
-    // A lock is taken on the row itself, so the row is read anyway.
-    let covering = access.covering && table.lock.is_none();
+    // A lock is taken on the row itself, so the row is read anyway. The source of a write needs only
+    // its entries to stay as they are.
+    let covering = access.covering && table.lock.is_none_or(|it| it.strength == Strength::Source);
     // The executor may have to check that an index entry still belongs to its row.
     let alternatives =
         access.options.alternatives.iter().flatten().filter(|_| table.lock.is_some());

@@ -17,8 +17,10 @@ use super::values::forgive;
 use super::{BATCH_ROWS, OWN, StoredRow, TableWriter, Target, foreign, postings};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{CHANGE_LOG, Entry, PRIMARY, locate, moved_key, spanning, table_range};
-use crate::schema::{IndexState, TableKind};
+use crate::layout::{
+    CHANGE_LOG, Entry, PRIMARY, index_range, locate, moved_key, spanning, table_range,
+};
+use crate::schema::{IndexId, IndexState, TableId, TableKind};
 
 /// What a write takes in a transaction beyond its key and value.
 const ENTRY_BYTES: usize = 160;
@@ -138,6 +140,8 @@ pub(super) struct Editor<'w> {
     pub childless: HashSet<Bytes>,
     /// Rows that differ from their version in the transaction's snapshot.
     newer: HashSet<Bytes>,
+    /// The table all of whose keys are locked exclusively.
+    locked_table: Option<TableId>,
     /// For what it has added to the transaction.
     written: Charge,
 }
@@ -148,6 +152,7 @@ impl<'w> Editor<'w> {
         Editor {
             writer,
             stamps_late: false,
+            locked_table: None,
             written: Charge::default(),
             known: HashMap::new(),
             taken: HashMap::new(),
@@ -166,8 +171,7 @@ impl<'w> Editor<'w> {
     ) -> Result<()> {
         let target = &self.writer.targets[target];
         if changes.len() >= BATCH_ROWS {
-            let keys = table_range(target.table().id);
-            run.transaction.expect_locks(&keys.start).map_err(store_error)?;
+            Box::pin(self.prepare_many_locks(target.table().id, run)).await?;
         }
         self.lock(target, changes, run).await?;
         if run.settings.foreign_key_checks && !target.parents.is_empty() {
@@ -196,6 +200,20 @@ impl<'w> Editor<'w> {
             }
         }
         Ok(())
+    }
+
+    /// Saves the requests for the locks of a statement that changes many rows.
+    async fn prepare_many_locks(&mut self, table: TableId, run: &mut Run<'_>) -> Result<()> {
+        let (transaction, keys) = (run.transaction, table_range(table));
+        // Nobody else can write a table whose rows and gaps are all locked.
+        if transaction.has_locked(&index_range(table, IndexId::PRIMARY)) {
+            match transaction.lock_range(keys.clone(), Mode::Exclusive, Wait::No).await {
+                Ok(()) => self.locked_table = Some(table),
+                Err(sql_store::Error::WouldWait) => {}
+                Err(error) => return Err(store_error(error)),
+            }
+        }
+        transaction.expect_locks(&keys.start).map_err(store_error)
     }
 
     /// Removes the inserts that have a duplicate. As in InnoDB, that gets only a shared lock, so
@@ -239,17 +257,19 @@ impl<'w> Editor<'w> {
         run: &mut Run<'_>,
     ) -> Result<()> {
         let (mut locked, mut read) = (Vec::new(), Vec::new());
+        let needs_locks = self.locked_table != Some(target.table().id);
         for change in changes {
             if let Some(new) = change.new.filter(|_| target.table().kind == TableKind::Offsets) {
                 // The search for a duplicate would lock a hidden row, and show that it exists.
                 run.session.topics()?.authorize_offset(&new.row.values)?;
             }
-            locked.extend(change.new_key().cloned());
+            locked.extend(change.new_key().filter(|_| needs_locks).cloned());
             locked.extend(change.log_keys(target));
             // A new row id cannot exist.
             read.extend(change.new_key().filter(|_| !target.layout.has_row_ids()).cloned());
             for (index, old, new) in change.entries(target) {
-                locked.extend(old.into_iter().chain(new).map(|entry| entry.key.clone()));
+                let entries = old.into_iter().chain(new).filter(|_| needs_locks);
+                locked.extend(entries.map(|entry| entry.key.clone()));
                 let checked = old.filter(|_| !is_complete(target, index)).into_iter();
                 let checked = checked.chain(new.filter(|new| may_clash(target, index, old, new)));
                 read.extend(checked.filter(|entry| entry.unique).map(|entry| entry.key.clone()));

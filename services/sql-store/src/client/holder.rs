@@ -73,21 +73,28 @@ impl Holder {
         *locked(&self.expected) = Some(layout::data_key(prefix));
     }
 
-    /// Those of some targets that it has not locked exclusively.
-    pub fn without_exclusive(&self, mut targets: Vec<Target>) -> Result<Vec<Target>> {
-        let spilled = {
-            let state = locked(&self.state);
-            targets.retain(|target| !state.locks.covers(target, Mode::Exclusive));
-            state.spilled.clone()
-        };
-        let Some(spilled) = spilled else { return Ok(targets) };
-        let mut missing = Vec::new();
-        for target in targets {
-            if !target.point().map_or(Ok(false), |point| spilled.has_exclusive(point))? {
-                missing.push(target);
-            }
+    pub fn has_locked(&self, range: &KeyRange) -> bool {
+        self.with_locks(|locks| locks.covers(&Target::range(range), Mode::Exclusive))
+    }
+
+    /// Those of some ascending keys that it has not locked exclusively.
+    pub fn without_exclusive(&self, keys: &[&Bytes]) -> Result<Vec<Target>> {
+        if let [first, .., last] = keys
+            && keys.len() >= TARGETS_IN_CALL
+            && self.has_locked(&KeyRange {
+                start: (*first).clone(),
+                end: Some([&last[..], &[0]].concat().into()),
+            })
+        {
+            return Ok(Vec::new());
         }
-        Ok(missing)
+        let mut targets = Vec::from_iter(keys.iter().map(|key| Target::key(key)));
+        let spilled = locked(&self.state).spilled.clone();
+        if let Some(spilled) = spilled {
+            spilled.remove_exclusive(&mut targets)?;
+        }
+        self.with_locks(|locks| targets.retain(|it| !locks.covers(it, Mode::Exclusive)));
+        Ok(targets)
     }
 
     /// Call this before the request that the phase describes is sent.

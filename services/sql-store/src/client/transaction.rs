@@ -306,6 +306,12 @@ impl Transaction {
         self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
     }
 
+    /// Whether it has locked all of a range exclusively.
+    pub fn has_locked(&self, range: &KeyRange) -> bool {
+        let holder = self.state().holder.clone();
+        holder.is_some_and(|it| it.has_locked(range))
+    }
+
     /// Announces that it will lock many keys with this prefix. While nobody else locks any of them,
     /// that takes no requests.
     pub fn expect_locks(&self, prefix: &[u8]) -> Result<()> {
@@ -651,11 +657,13 @@ impl Transaction {
             if destroys.is_empty() && some.iter().any(|(_, value)| value.is_some()) {
                 client.db.check_room()?;
             }
-            let is_unread = |key| unread.iter().any(|range| range.contains(key));
-            let rows = some
-                .iter()
-                .filter(|(key, _)| branch.is_none() && !queue::is_message(key) && !is_unread(key));
-            let targets = holder.without_exclusive(rows.map(|it| Target::key(&it.0)).collect())?;
+            let needs_lock = |key: &&Bytes| {
+                branch.is_none()
+                    && !queue::is_message(key)
+                    && !unread.iter().any(|it| it.contains(key))
+            };
+            let keys = Vec::from_iter(some.iter().map(|(key, _)| key).filter(needs_lock));
+            let targets = holder.without_exclusive(&keys)?;
             let exists = holder.claim().ticket.is_some();
             if state.is_optimistic && exists && locks.len() + targets.len() <= LAST_LOCKS_MAX {
                 locks.extend(targets);

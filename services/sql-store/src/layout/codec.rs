@@ -5,6 +5,10 @@ use bytes::Bytes;
 
 /// The first byte of every value.
 pub(super) const FORMAT: u8 = 1;
+/// The same if the rest is such a value, compressed with LZ4.
+const COMPRESSED: u8 = 2;
+/// No value is longer.
+const PLAIN_BYTES_MAX: usize = 8 << 20;
 
 pub type Decoded<T> = Result<T, DecodeError>;
 
@@ -16,9 +20,13 @@ pub trait Field: Sized {
     /// The value on its own, after the format byte.
     fn encode(&self) -> Bytes {
         let mut out = Writer::new();
-        out.u8(FORMAT);
-        self.put(&mut out);
+        self.encode_into(&mut out);
         out.finish()
+    }
+
+    fn encode_into(&self, out: &mut Writer) {
+        out.u8(FORMAT);
+        self.put(out);
     }
 
     fn decode(bytes: Bytes) -> Decoded<Self> {
@@ -29,6 +37,26 @@ pub trait Field: Sized {
         };
         input.end().map(|()| value)
     }
+}
+
+/// Compresses an encoded value that is soon deleted again, if that makes it shorter. Until then it passes
+/// through the log, a flush and some compactions of each replica, which cost more.
+pub fn compress(plain: Bytes) -> Bytes {
+    let packed = lz4_flex::compress_prepend_size(&plain);
+    if packed.len() < plain.len() - 1 {
+        [&[COMPRESSED], &packed[..]].concat().into()
+    } else {
+        plain
+    }
+}
+
+/// The inverse of [`compress`].
+pub fn decompress(stored: Bytes) -> Decoded<Bytes> {
+    let Some(packed) = stored.strip_prefix(&[COMPRESSED]) else { return Ok(stored) };
+    let sized =
+        lz4_flex::block::uncompressed_size(packed).ok().filter(|it| it.0 <= PLAIN_BYTES_MAX);
+    let plain = sized.and_then(|(bytes, block)| lz4_flex::decompress(block, bytes).ok());
+    plain.map(Bytes::from).ok_or(DecodeError::Invalid("compressed value"))
 }
 
 /// Encodes a struct as its fields, in the order in which they are listed here. A field after a

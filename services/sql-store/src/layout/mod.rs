@@ -1,5 +1,5 @@
 //! What is stored in the bucket `_sql`. Numbers in keys are big-endian, and every value begins
-//! with a format byte.
+//! with a format byte. Staged chunks and undo blocks may be compressed.
 //!
 //! | key | value |
 //! | --- | --- |
@@ -33,7 +33,7 @@ mod rows;
 pub mod slots;
 pub mod undo;
 
-pub use codec::{Decoded, Field};
+pub use codec::{Decoded, Field, compress, decompress};
 pub(crate) use codec::{fields, variants};
 pub use rows::{KeyWrite, Row, VERSION_BYTES, fits, merge, size};
 
@@ -51,6 +51,7 @@ pub const TENURE: &str = "e";
 pub const HEAD: &str = "h";
 pub const FEED_START: &str = "t";
 pub const QUEUES_ENABLED: &str = "q";
+pub const DATA: u8 = b'd';
 pub const MESSAGES: u8 = b'm';
 pub const CURSORS: u8 = b'o';
 pub const EVENTS: u8 = b'b';
@@ -229,7 +230,7 @@ pub struct FeedChunk {
 }
 
 pub fn data_key(key: &[u8]) -> Bytes {
-    [b"d", key].concat().into()
+    [&[DATA], key].concat().into()
 }
 
 pub fn data_range(range: &KeyRange) -> KeyRange {

@@ -4,7 +4,9 @@
 //! A block is written before the rows that refer to it. Two attempts at a transaction can cut their
 //! blocks differently, so blocks may overlap, and their keys end with a random number.
 
-use crate::layout::{self, BATCHES, BUCKET, BatchRecord, Field, UNDO_BLOCKS, Undo, fields};
+use crate::layout::{
+    self, BATCHES, BUCKET, BatchRecord, Decoded, Field, UNDO_BLOCKS, Undo, fields,
+};
 use crate::{Options, Result};
 use bytes::Bytes;
 use handle::db::{Database, Range};
@@ -67,7 +69,7 @@ impl<'a> UndoWriter<'a> {
         self.write_bytes += std::mem::take(&mut self.block_bytes);
         if self.place == Undo::Block {
             let key = [&block_key(timestamp, &last.key)[..], &self.db.random().to_be_bytes()];
-            return self.writes.push((key.concat().into(), block.encode()));
+            return self.writes.push((key.concat().into(), layout::compress(block.encode())));
         }
         let mut record = BatchRecord::default();
         for Replaced { key, version, is_deleted } in block {
@@ -95,11 +97,15 @@ pub async fn read(db: &Database, timestamp: u64, keys: &[&Bytes]) -> Result<Opti
             else {
                 return Ok(None);
             };
-            (later, block) = (Some(blocks.after(found)), Vec::decode(stored)?);
+            (later, block) = (Some(blocks.after(found)), decode(stored)?);
         };
         versions.push(block[at].version.clone());
     }
     Ok(Some(versions))
+}
+
+pub fn decode(block: Bytes) -> Decoded<Vec<Replaced>> {
+    Vec::decode(layout::decompress(block)?)
 }
 
 fn block_key(timestamp: u64, last: &[u8]) -> Bytes {

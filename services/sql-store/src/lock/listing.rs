@@ -1,6 +1,6 @@
 //! The cluster's lock table, as operators see it.
 
-use crate::layout::{self, Field, HolderId, fields};
+use crate::layout::{self, HolderId, fields};
 use crate::lock::Target;
 use crate::{KeyRange, Mode};
 use bytes::Bytes;

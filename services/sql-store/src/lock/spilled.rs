@@ -3,7 +3,7 @@
 //! The manager keeps only their [`Outline`]. Before it grants anything within that, it asks the
 //! holder's node which keys are really locked. So they block no more than other locks do.
 
-use crate::layout::{fields};
+use crate::layout::fields;
 use crate::lock::Target;
 use crate::spill::{Directory, Record, Runs};
 use crate::{Direction, Mode, Result};
@@ -57,8 +57,22 @@ impl SpilledLocks {
         Ok(())
     }
 
-    pub fn has_exclusive(&self, point: &[u8]) -> Result<bool> {
-        Ok(self.keys[Mode::Exclusive as usize].get(point)?.is_some())
+    /// Removes those of some ascending keys that are locked exclusively. It passes all locks between them.
+    pub fn remove_exclusive(&self, keys: &mut Vec<Target>) -> Result<()> {
+        let Some(first) = keys.first() else { return Ok(()) };
+        let range = KeyRange { start: first.start().clone(), end: None };
+        let exclusive = &self.keys[Mode::Exclusive as usize];
+        let mut locks = exclusive.range(&range, Direction::Forward, u64::MAX, Vec::new())?;
+        let mut next = locks.next().transpose()?;
+        for target in std::mem::take(keys) {
+            while next.as_ref().is_some_and(|(key, _)| key < target.start()) {
+                next = locks.next().transpose()?;
+            }
+            keys.extend(
+                next.as_ref().is_none_or(|(key, _)| key != target.start()).then_some(target),
+            );
+        }
+        Ok(())
     }
 
     /// A lock that conflicts with a request. Of the exclusive ones in a range, it is the first.

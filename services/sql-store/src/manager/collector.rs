@@ -10,7 +10,7 @@
 use super::{Manager, change_tenure};
 use crate::layout::feed;
 use crate::layout::slots::{self, Traces};
-use crate::layout::undo::Replaced;
+use crate::layout::undo;
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, UNDO_BLOCKS, Version,
     delete_keys,
@@ -120,7 +120,7 @@ async fn collect_blocks(manager: &Manager, horizon: u64) -> Result<()> {
         let (mut keys, mut tombstones) = (Vec::new(), Vec::new());
         for (key, block) in manager.db.range(&BUCKET, &blocks).await? {
             let timestamp = layout::number_in(&key, 0)?;
-            let deleted = Vec::<Replaced>::decode(block)?.into_iter().filter(|it| it.is_deleted);
+            let deleted = undo::decode(block)?.into_iter().filter(|it| it.is_deleted);
             tombstones.extend(deleted.map(|it| (layout::data_key(&it.key), timestamp)));
             keys.push(key);
         }

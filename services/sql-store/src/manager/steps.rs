@@ -13,9 +13,12 @@
 use super::Manager;
 use crate::layout::queue;
 use crate::layout::undo::UndoWriter;
-use crate::layout::{self, BUCKET, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version};
+use crate::layout::{
+    self, BUCKET, DATA, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version,
+};
 use crate::manager::stored_rows::StoredRows;
 use crate::{Error, KeyRange, Result};
+use base::codec::Writer;
 use bytes::Bytes;
 use handle::db::{self, Range, Transaction};
 
@@ -114,6 +117,8 @@ impl Steps<'_> {
         // Nodes of 0.2 cannot read blocks.
         let place = if self.manager.state().applier.is_started { Undo::Block } else { Undo::Key };
         let (mut undo, mut rows) = (UndoWriter::new(db, options, timestamp, place), Vec::new());
+        // One buffer for all keys and versions saves four allocations for each row.
+        let mut out = Writer::with_capacity(options.chunk_bytes());
         let is_unread = |(key, value): &KeyWrite| {
             value.is_some() && self.unread.iter().any(|range| range.contains(key))
         };
@@ -136,10 +141,22 @@ impl Steps<'_> {
                     undo.add(key, old, value.is_none()).await?;
                     version.undo = place;
                 }
-                rows.push(Row { key: layout::data_key(key), version: version.encode(), is_new });
+                let start = out.len();
+                out.raw(&[DATA]);
+                out.raw(key);
+                let middle = out.len();
+                version.encode_into(&mut out);
+                rows.push((start..middle, middle..out.len(), is_new));
             }
         }
-        undo.finish().await.map(|()| rows)
+        undo.finish().await?;
+        let out = out.finish();
+        let row = |(key, version, is_new)| Row {
+            key: out.slice(key),
+            version: out.slice(version),
+            is_new,
+        };
+        Ok(rows.into_iter().map(row).collect())
     }
 
     /// An absent key would be no fence, since it can be absent again.
@@ -156,17 +173,18 @@ impl Steps<'_> {
     }
 
     async fn write_step(&self, rows: &[Row]) -> Result<()> {
-        let (db, fence) = (&self.manager.db, &fence(rows).key);
+        let (db, fence) = (&self.manager.db, fence(rows));
         let db::Versioned { value, version } =
-            db.get(&BUCKET, fence).await?.ok_or_else(overtaken)?;
+            db.get(&BUCKET, &fence.key).await?.ok_or_else(overtaken)?;
         if Version::decode(value)?.timestamp >= self.reserved.timestamp {
             return Err(overtaken());
         }
         // After the publication, a later commit could have deleted the row.
         self.progress().await?;
-        let fill =
-            |txn: &Transaction| rows.iter().for_each(|it| txn.set(&BUCKET, &it.key, &it.version));
-        db.commit_if(&BUCKET, &[(fence.clone(), version)], fill).await.map_err(failure)?;
+        let others = rows.iter().filter(|row| !std::ptr::eq(*row, fence));
+        let pairs =
+            [fence].into_iter().chain(others).map(|it| (it.key.clone(), it.version.clone()));
+        db.set_all_if(&BUCKET, version, pairs).await.map_err(failure)?;
         self.manager.metrics.keys.add(rows.len() as u64);
         Ok(())
     }
@@ -190,7 +208,7 @@ impl Steps<'_> {
     async fn read_chunk(&self, chunk: u64) -> Result<Bytes> {
         let key = layout::staged_key(self.reserved.holder, chunk);
         match self.manager.db.get(&BUCKET, key).await? {
-            Some(found) => Ok(found.value),
+            Some(found) => Ok(layout::decompress(found.value)?),
             None if Progress::decode(self.progress().await?.value)?.chunk > chunk => {
                 Err(overtaken())
             }

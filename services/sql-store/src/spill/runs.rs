@@ -27,8 +27,8 @@ struct Part {
 
 /// The last write of each key in a range.
 pub struct Merged {
-    /// Each with its next write. The newest comes first.
-    sources: Vec<(Source, Option<KeyWrite>)>,
+    /// Each with its next write and its age. The last has the first key, and is the newest that has it.
+    sources: Vec<(KeyWrite, usize, Source)>,
     direction: Direction,
 }
 
@@ -101,25 +101,42 @@ impl Runs {
                 Direction::Backward => Box::new(backward(Arc::clone(run), keys, end)),
             });
         }
-        let begin = |mut source: Source| source.next().transpose().map(|first| (source, first));
-        Ok(Merged { sources: sources.into_iter().map(begin).collect::<Result<_>>()?, direction })
+        let mut merged = Merged { sources: Vec::new(), direction };
+        for (age, mut source) in sources.into_iter().enumerate() {
+            if let Some(first) = source.next().transpose()? {
+                merged.insert(first, age, source);
+            }
+        }
+        Ok(merged)
     }
 }
 
 impl Merged {
     fn take(&mut self) -> Result<Option<KeyWrite>> {
-        let heads = self.sources.iter().filter_map(|(_, head)| head.as_ref());
-        let first = heads.min_by(|(one, _), (other, _)| match self.direction {
-            Direction::Forward => one.cmp(other),
-            Direction::Backward => other.cmp(one),
-        });
-        let Some(first) = first.cloned() else { return Ok(None) };
-        for (source, head) in &mut self.sources {
-            if head.as_ref().is_some_and(|(key, _)| *key == first.0) {
-                *head = source.next().transpose()?;
+        let Some((first, age, mut source)) = self.sources.pop() else { return Ok(None) };
+        while let Some((_, age, mut older)) = self.sources.pop_if(|(it, ..)| it.0 == first.0) {
+            if let Some(next) = older.next().transpose()? {
+                self.insert(next, age, older);
             }
         }
+        if let Some(next) = source.next().transpose()? {
+            self.insert(next, age, source);
+        }
         Ok(Some(first))
+    }
+
+    fn insert(&mut self, next: KeyWrite, age: usize, source: Source) {
+        let comes_later = |(other, other_age, _): &(KeyWrite, usize, Source)| {
+            let order = other.0.cmp(&next.0);
+            let order = if self.direction == Direction::Forward { order } else { order.reverse() };
+            order.then(other_age.cmp(&age)).is_gt()
+        };
+        // In a sorted load, one source goes on for long.
+        let at = match self.sources.last().is_none_or(comes_later) {
+            true => self.sources.len(),
+            false => self.sources.partition_point(comes_later),
+        };
+        self.sources.insert(at, (next, age, source));
     }
 }
 

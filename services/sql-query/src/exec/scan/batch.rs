@@ -257,7 +257,7 @@ impl BatchReader<'_> {
         let Some((ranges, entries)) = unless_locked(read)? else { return Ok(Batch::default()) };
         let rows = entries.into_iter().map(|(key, data)| Found::new(self.scan, index, key, data));
         let mut rows = rows.collect::<Result<Vec<Found>>>()?;
-        if index != PRIMARY || timestamp.is_some() {
+        if (index != PRIMARY && !self.scan.covering) || timestamp.is_some() {
             rows.sort_unstable_by(|a, b| a.key.cmp(&b.key));
             let keys = Vec::from_iter(rows.iter().map(|row| row.key.clone()));
             let Some(stored) = unless_locked(self.get(&keys, true).await)? else {
