@@ -185,11 +185,15 @@ impl Layout {
 
     /// Returns the index's prefix followed by the sort keys of the row's values.
     pub fn parts_key(&self, index: usize, row: &[Value]) -> Vec<u8> {
-        let index = &self.indexes[index];
         let mut key = Vec::with_capacity(48);
-        key.extend_from_slice(&index.prefix);
-        index.parts.iter().for_each(|&part| self.encode_part(part, &row[part.column], &mut key));
+        self.add_parts_key(index, row, &mut key);
         key
+    }
+
+    fn add_parts_key(&self, index: usize, row: &[Value], key: &mut Vec<u8>) {
+        let index = &self.indexes[index];
+        key.extend_from_slice(&index.prefix);
+        index.parts.iter().for_each(|&part| self.encode_part(part, &row[part.column], key));
     }
 
     pub fn row_id_key(&self, row_id: u64) -> Bytes {
@@ -203,7 +207,8 @@ impl Layout {
     }
 
     pub fn entry(&self, index: usize, row_key: &[u8], row: &[Value]) -> Entry {
-        let mut key = self.parts_key(index, row);
+        let mut key = Vec::with_capacity(128);
+        self.add_parts_key(index, row, &mut key);
         let index = &self.indexes[index];
         let primary_key = &row_key[INDEX_PREFIX_BYTES..];
         let unique = index.unique && index.parts.iter().all(|part| !row[part.column].is_null());
@@ -211,9 +216,14 @@ impl Layout {
             key.extend_from_slice(primary_key);
         }
         let columns = index.covered.iter().map(|&at| (self.table.columns[at].id.0, &row[at]));
-        let length = (primary_key.len() as u32).to_be_bytes();
-        let value = [&[ENTRY_FORMAT][..], &length, primary_key, &row::encode(columns)].concat();
-        Entry { key: key.into(), value: value.into(), unique }
+        // The key and the value share one allocation.
+        let (key_bytes, mut both) = (key.len(), key);
+        both.push(ENTRY_FORMAT);
+        both.extend_from_slice(&(primary_key.len() as u32).to_be_bytes());
+        both.extend_from_slice(primary_key);
+        row::encode_into(columns, &mut both);
+        let mut key = Bytes::from(both);
+        Entry { value: key.split_off(key_bytes), key, unique }
     }
 
     /// Returns the key of the row that an entry points to, and the columns that the entry holds.

@@ -42,12 +42,18 @@ mod tag {
 
 /// Encodes the values of a row with the ids of their columns.
 pub fn encode<'a>(columns: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> {
-    let mut out = vec![FORMAT];
-    for (id, value) in columns {
-        put_number(id.into(), &mut out);
-        put_value(value, &mut out);
-    }
+    let mut out = Vec::with_capacity(128);
+    encode_into(columns, &mut out);
     out
+}
+
+/// The same at the end of a buffer.
+pub fn encode_into<'a>(columns: impl IntoIterator<Item = (u32, &'a Value)>, out: &mut Vec<u8>) {
+    out.push(FORMAT);
+    for (id, value) in columns {
+        put_number(id.into(), out);
+        put_value(value, out);
+    }
 }
 
 /// Decodes the columns whose ids `wanted` maps to a slot of `out`. Other slots keep their values.

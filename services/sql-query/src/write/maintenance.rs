@@ -202,6 +202,7 @@ impl TableWriter {
             }
             let (transaction, view) =
                 (run.transaction, if lock { View::Newest } else { View::Snapshot });
+            let since = transaction.known_timestamp();
             let mut scan = transaction.scan(range, Direction::Forward, view).expecting(limit);
             let mut rows = Vec::new();
             while rows.len() < limit {
@@ -214,9 +215,11 @@ impl TableWriter {
                     let (range, wait) = (spanning(first, last), Wait::For(run.settings.lock_wait));
                     let locked = transaction.lock_range(range.clone(), Mode::Shared, wait);
                     locked.await.map_err(store_error)?;
-                    let mut newest =
-                        transaction.scan(range, Direction::Forward, view).expecting(limit);
-                    page = take(&mut newest, limit - rows.len()).await?;
+                    if transaction.may_have_changed(&range, since) {
+                        let mut newest =
+                            transaction.scan(range, Direction::Forward, view).expecting(limit);
+                        page = take(&mut newest, limit - rows.len()).await?;
+                    }
                 }
                 for (key, data) in page {
                     rows.push(self.own().decode(key, &data, run)?);

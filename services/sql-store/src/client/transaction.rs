@@ -188,6 +188,16 @@ impl Transaction {
         timestamp < self.state().newest_read
     }
 
+    /// A timestamp that all later reads of the newest state include.
+    pub fn known_timestamp(&self) -> u64 {
+        self.0.session.client.pin_newest().map_or(0, |pin| pin.snapshot.timestamp)
+    }
+
+    /// Whether a commit after a timestamp may have written to a range that it has locked.
+    pub fn may_have_changed(&self, range: &KeyRange, since: u64) -> bool {
+        locked(&self.0.session.client.tail).may_have_changed(range, since)
+    }
+
     /// The newest version of the catalog that a snapshot or a lock of this transaction has shown.
     pub fn catalog_version(&self) -> u64 {
         self.state().catalog_version

@@ -163,6 +163,14 @@ impl Tail {
         Overlay { versions, last: entries.next().and(last).cloned(), mark: Mark(self.trims) }
     }
 
+    /// Whether a range has a version after a timestamp, or such versions have left the tail.
+    pub fn may_have_changed(&self, keys: &KeyRange, since: u64) -> bool {
+        let end = keys.end.as_deref().map_or(Unbounded, Excluded);
+        let mut within = self.versions.range::<[u8], _>((Included(&keys.start[..]), end));
+        self.left_until > since
+            || within.any(|(_, all)| all.last().is_some_and(|it| it.timestamp > since))
+    }
+
     /// The cached ranges. An [`Overlay`] that was taken earlier must be laid over them.
     pub fn ranges(&self) -> &RangeCache {
         &self.ranges
