@@ -298,9 +298,9 @@ impl TableWriter {
                 return Ok(Some(key));
             }
         }
-        let begins_anew = (has_wrong_hint || cursor.is_some()) && finder.drop_hints();
+        let restarts = (has_wrong_hint || cursor.is_some()) && finder.drop_hints();
         let needs_index = finder.continues || finder.accepts_text;
-        let entry = (needs_index && (begins_anew || cursor.is_none())).then_some(&entry[..]);
+        let entry = (needs_index && (restarts || cursor.is_none())).then_some(&entry[..]);
         let found = self.scan((index, range), wanted, entry, finder, run).await?;
         if found.same.is_none() && found.same_text.is_some() {
             finder.accept_text();

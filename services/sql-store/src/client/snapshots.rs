@@ -18,7 +18,7 @@ pub struct Snapshots {
     calls_begun: AtomicU64,
     /// The number and the result of the last shared call. Whoever calls holds the lock.
     last_call: tokio::sync::Mutex<Option<(u64, Result<()>)>>,
-    /// LockSet while the node asks for what answers have left out.
+    /// Held while the node asks for what answers have left out.
     catching_up: tokio::sync::Mutex<()>,
 }
 

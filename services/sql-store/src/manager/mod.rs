@@ -72,7 +72,7 @@ pub struct Manager {
     metrics: Metrics,
     epoch: u64,
     state: Mutex<State>,
-    /// LockSet while the lease is renewed, so that one read serves all waiting calls.
+    /// Held while the lease is renewed, so that one read serves all waiting calls.
     renewing: tokio::sync::Mutex<()>,
     /// Limits the chunks of large transactions that are being written.
     turns: Semaphore,
@@ -81,7 +81,7 @@ pub struct Manager {
     head_stored: Notify,
     journal_due: Notify,
     applier_due: Notify,
-    /// LockSet during a write that publishes a timestamp.
+    /// Held during a write that publishes a timestamp.
     publishing: tokio::sync::Mutex<()>,
     commit_applied: Notify,
     /// Wakes the watch of the queues.
