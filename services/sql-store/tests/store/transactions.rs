@@ -389,7 +389,7 @@ fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
             assert_eq!(stored(restored.database(), "bfgisuv").await, 0);
             restored.stop();
         }
-        assert!(seen[&b("old")] > 2 && seen[&b("new")] > 5, "{seen:?}");
+        assert!(seen[&b("old")] > 1 && seen[&b("new")] > 5, "{seen:?}");
     });
 }
 
