@@ -58,6 +58,7 @@ pub mod ids;
 pub mod marks;
 pub mod mutant;
 mod operator;
+pub mod process;
 pub mod profile;
 pub mod raft;
 mod rerun;

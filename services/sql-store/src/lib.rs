@@ -69,10 +69,7 @@ pub use types::{
     Mode, Snapshot, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,
 };
 
+use handle::locked;
+
 /// The result of a call to the store.
 pub type Result<T> = std::result::Result<T, Error>;
-
-/// Shared state stays usable when a task has panicked.
-fn locked<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

@@ -2,9 +2,13 @@
 
 #![allow(clippy::disallowed_methods)]
 
+#[path = "model.rs"]
+mod model;
+
 use super::*;
 use crate::disk::{RealDisk, SimDisk};
 use base::{EntryKind, HardState, Membership, NodeId, Random, Stamp, Term};
+use model::{State, follow};
 
 const OWNER: u64 = 0x5eed;
 
@@ -70,42 +74,6 @@ fn settle(wal: &mut Wal) {
             return;
         }
     }
-}
-
-type State = BTreeMap<ShardId, RecoveredShard>;
-
-/// What the log should remember after each record, and after each entry of it.
-fn follow(state: &mut State, record: &Record, mut after: impl FnMut(&State)) {
-    match record {
-        Record::HardState { shard, state: hard } => {
-            state.entry(*shard).or_default().hard_state = *hard;
-        }
-        Record::Replica { shard, replica, about } => {
-            state.entry(*shard).or_default().replica = Some((*replica, about.clone()));
-        }
-        Record::Drop { shard } => {
-            state.remove(shard);
-        }
-        Record::LogStart { shard, start } => {
-            let log = state.entry(*shard).or_default();
-            log.entries.retain(|entry| entry.index > start.index);
-            log.log_start = start.clone();
-        }
-        Record::Reset { shard, start } => {
-            let log = state.entry(*shard).or_default();
-            log.entries.clear();
-            log.log_start = start.clone();
-        }
-        Record::Entries { shard, entries } => {
-            for entry in entries {
-                let log = state.entry(*shard).or_default();
-                log.entries.retain(|old| old.index < entry.index);
-                log.entries.push(entry.clone());
-                after(state);
-            }
-        }
-    }
-    after(state);
 }
 
 /// A record that Raft could write next.

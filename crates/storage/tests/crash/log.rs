@@ -1,5 +1,8 @@
 //! The log alone: every history of up to three operations, cut off at every sync.
 
+#[path = "../../src/wal/model.rs"]
+mod model;
+
 use crate::campaign::{Tally, histories};
 use crate::memory::NotedDisk;
 use crate::platter::{Image, Op, Plan, Platter};
@@ -7,7 +10,7 @@ use base::{
     Entry, EntryKind, HardState, Index, LogStart, Membership, NodeId, ReplicaId, ShardId, Stamp,
     Term,
 };
-use std::collections::BTreeMap;
+use model::{State, follow};
 use std::sync::Arc;
 use underpin_storage::wal::{Record, RecoveredShard, Wal, WalError, WalOptions};
 
@@ -67,42 +70,6 @@ pub const STEPS: [Step; 11] = [
     Step::Settle,
     Step::Restart,
 ];
-
-type State = BTreeMap<ShardId, RecoveredShard>;
-
-/// What the log should remember after `record`, and after each entry of it.
-fn follow(state: &mut State, record: &Record, mut after: impl FnMut(&State)) {
-    match record {
-        Record::HardState { shard, state: hard } => {
-            state.entry(*shard).or_default().hard_state = *hard;
-        }
-        Record::Replica { shard, replica, about } => {
-            state.entry(*shard).or_default().replica = Some((*replica, about.clone()));
-        }
-        Record::Drop { shard } => {
-            state.remove(shard);
-        }
-        Record::LogStart { shard, start } => {
-            let log = state.entry(*shard).or_default();
-            log.entries.retain(|entry| entry.index > start.index);
-            log.log_start = start.clone();
-        }
-        Record::Reset { shard, start } => {
-            let log = state.entry(*shard).or_default();
-            log.entries.clear();
-            log.log_start = start.clone();
-        }
-        Record::Entries { shard, entries } => {
-            for entry in entries {
-                let log = state.entry(*shard).or_default();
-                log.entries.retain(|old| old.index < entry.index);
-                log.entries.push(entry.clone());
-                after(state);
-            }
-        }
-    }
-    after(state);
-}
 
 const SHARD: ShardId = ShardId(1);
 const OTHER: ShardId = ShardId(2);

@@ -17,9 +17,6 @@ mod clock;
 mod history;
 mod lossy;
 mod model;
-#[allow(dead_code, reason = "the tests of the SQL store use the rest")]
-#[path = "../../../sql-store/tests/store/process.rs"]
-mod process;
 mod run;
 mod shared;
 

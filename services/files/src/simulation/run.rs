@@ -3,7 +3,6 @@
 use super::audit::{self, Audit};
 use super::client;
 use super::model::KEYS;
-use super::process::{Fault, Process};
 use super::shared::{OPERATIONS_MAX, Round, Shared, bucket_name, describe, is_transient};
 use crate::error::{Code, Result};
 use crate::namespace::events::Events;
@@ -15,6 +14,7 @@ use chunks::{Options, Redundancy};
 use handle::db::Database;
 use handle::{Task, World};
 use sim::Operator;
+use sim::process::{Fault, Process};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! The applier and the tail: long snapshots, shards that fail or split, and managers that are replaced.
 
 use crate::clock::{run, run_seed, sleep, world};
-use crate::process::Process;
 use crate::shards::Sharded;
 use crate::transactions::{MINUTE, all, b, get, metric, set, stored};
 use bytes::Bytes;
 use handle::db::{Database, Memory};
 use handle::peers::{Network, Node, Peers};
 use kit::metrics::Registry;
+use sim::process::Process;
 use std::sync::Arc;
 use std::time::Duration;
 use underpin_sql_store::Isolation::RepeatableRead;

@@ -1,7 +1,6 @@
 //! The batches of commits: late ones, those that a backup cuts through, and their feed.
 
 use crate::clock::{database, run, run_seed, sleep, slow_world, world};
-use crate::process::Process;
 use crate::transactions::{LONG, MINUTE, all, b, metric, set, stored};
 use bytes::Bytes;
 use handle::Task;
@@ -10,6 +9,7 @@ use handle::peers::{Network, Node, Peers};
 use kit::backup::{Producer, Row};
 use kit::cli::report::Failed;
 use kit::metrics::Registry;
+use sim::process::Process;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};

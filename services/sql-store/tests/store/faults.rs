@@ -1,7 +1,6 @@
 //! One run: stores with their clients, the faults that strike them, and the final check.
 
 use crate::checker::LISTS;
-use crate::process::{Fault, Process};
 use crate::workload::{
     ACCOUNTS, Client, Counts, Shared, account_key, finish_branches, list_key, number,
 };
@@ -10,6 +9,7 @@ use handle::db::Database;
 use handle::peers::{Network, Node, Peers};
 use handle::{Task, World};
 use sim::Operator;
+use sim::process::{Fault, Process};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;

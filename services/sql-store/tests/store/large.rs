@@ -1,12 +1,12 @@
 //! Large transactions beside other commits.
 
 use crate::clock::{database, run, run_seed, sleep, slow_world, world};
-use crate::process::{Fault, Process};
 use crate::transactions::{MINUTE, all, b, get, stored};
 use futures_util::FutureExt;
 use handle::Task;
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
+use sim::process::{Fault, Process};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,7 +8,6 @@ mod failover;
 mod faults;
 mod isolation;
 mod large;
-mod process;
 mod ranges;
 mod shards;
 mod spilled;

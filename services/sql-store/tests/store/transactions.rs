@@ -1,12 +1,12 @@
 //! The store's behavior on a database in memory, in virtual time.
 
 use crate::clock::{database, run, sleep, world};
-use crate::process::Process;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use handle::db::{Bucket, Database, Memory, Range};
 use handle::peers::{Network, Node, Peers};
 use kit::metrics::Registry;
+use sim::process::Process;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

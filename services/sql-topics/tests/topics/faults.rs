@@ -7,13 +7,13 @@
 #![allow(clippy::print_stdout)]
 
 use crate::clock;
-use crate::process::{Fault, Process};
 use crate::workload::{Client, DOOMED, create_topics};
 use futures_util::future::{BoxFuture, join};
 use handle::db::{Database, Memory};
 use handle::peers::{Network, Node, Peers};
 use handle::{Later, World};
 use kit::metrics::Registry;
+use sim::process::{Fault, Process};
 use sql_store::{Options, Queue, Store};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

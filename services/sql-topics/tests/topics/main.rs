@@ -5,8 +5,5 @@
 #[allow(dead_code, reason = "the tests of the store use the rest")]
 mod clock;
 mod faults;
-#[path = "../../../sql-store/tests/store/process.rs"]
-#[allow(dead_code, reason = "the tests of the store use the rest")]
-mod process;
 mod steps;
 mod workload;

@@ -3,7 +3,6 @@
 
 use crate::clock;
 use crate::faults::{settle, start};
-use crate::process::{Fault, Process};
 use crate::workload::{COPIES, Client, DOOMED, KEYS, ORDERS, Values, create_topics};
 use handle::db::log::{self, Append, Content, Read};
 use handle::db::{Bucket, Database, Memory, Range};
@@ -11,6 +10,7 @@ use handle::peers::Network;
 use kit::backup::{Producer, Row, Snapshot};
 use kit::cli::report::Failed;
 use kit::metrics::Registry;
+use sim::process::{Fault, Process};
 use sql_store::Queue;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,11 +3,11 @@
 use super::GROUP;
 use super::history::History;
 use super::host::{BrokerHost, Suspicions};
-use super::process::{Fault, Process};
 use crate::brokers::rank;
 use handle::World;
 use handle::db::Database;
 use kit::{Context, StreamHandler};
+use sim::process::{Fault, Process};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

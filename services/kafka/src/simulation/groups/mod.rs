@@ -11,7 +11,6 @@
 //! | `run` | one run: its members, their faults, and its end |
 //! | `cluster` | the brokers and their faults |
 //! | `host` | what a broker sees of its node and of the others |
-//! | `process` | dying and pausing between any two steps |
 //! | `link` | a client's connection to its coordinator |
 //! | `member` | a consumer, and its part in the two protocols |
 //! | `offsets` | reading and committing offsets |
@@ -27,7 +26,6 @@ mod host;
 mod link;
 mod member;
 mod offsets;
-mod process;
 mod run;
 
 use cluster::{Cluster, Connect};

@@ -3,10 +3,10 @@
 use super::cluster::{BROKERS, Cluster};
 use super::link::Link;
 use super::member::{Config, Kind, Member};
-use super::process::{Fault, Process};
 use super::{GROUP, PARTITIONS, TOPIC, offsets};
 use crate::groups::Group;
 use handle::World;
+use sim::process::{Fault, Process};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};

@@ -1,18 +1,23 @@
-//! The process of a broker or a client, which can die or pause between any two of its steps.
+//! The process of a service or a client, which can die or pause between any two of its steps.
 //!
-//! A step is one poll of one of its tasks, so a fault can strike wherever the process waits.
+//! A step is one poll of one of its tasks. So a fault can strike wherever the store waits: before a
+//! request leaves, while it is under way, and before its answer is looked at.
 
-use handle::{Later, Line, World};
+use handle::{Later, Line, World, locked};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, ready};
 use std::time::Duration;
 
+/// What can strike a process.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
+    /// None of its tasks runs again.
     Death,
+    /// None runs for this time.
     Pause(Duration),
 }
 
+/// A world whose tasks suffer the same faults.
 #[derive(Clone)]
 pub struct Process {
     world: Arc<dyn World>,
@@ -28,52 +33,67 @@ struct State {
 }
 
 impl Process {
+    /// A living process in a world.
     pub fn new(world: Arc<dyn World>) -> Process {
         Process { world, state: Arc::default() }
     }
 
-    /// Returns when the fault has struck: within some steps, or soon if the process is idle.
+    /// Lets a fault strike after so many steps.
+    pub fn plan(&self, steps: u64, fault: Fault) {
+        locked(&self.state).planned = Some((steps, fault));
+    }
+
+    /// Calls off the planned fault. Returns false if it has already struck.
+    pub fn spare(&self) -> bool {
+        locked(&self.state).planned.take().is_some()
+    }
+
+    /// Returns when a fault has struck: within some steps, or soon if the process is idle.
     pub async fn strike(&self, fault: Fault) {
-        self.state.lock().unwrap().planned = Some((self.random() % 30, fault));
+        self.plan(self.random() % 30, fault);
         for _ in 0..10 {
-            if self.state.lock().unwrap().planned.is_none() {
+            if !self.is_threatened() {
                 return;
             }
             self.sleep(Duration::from_millis(20)).await;
         }
-        let mut state = self.state.lock().unwrap();
-        if let Some((_, fault)) = state.planned.take() {
-            state.suffer(fault, self.now());
+        if self.spare() {
+            self.plan(0, fault);
+            self.step();
         }
     }
 
-    pub fn kill(&self) {
-        self.state.lock().unwrap().is_dead = true;
+    /// Whether a planned fault has yet to strike.
+    pub fn is_threatened(&self) -> bool {
+        locked(&self.state).planned.is_some()
     }
 
+    /// Pauses it now.
+    pub fn pause(&self, time: Duration) {
+        locked(&self.state).paused_until = self.now() + time;
+    }
+
+    /// Kills it now.
+    pub fn kill(&self) {
+        locked(&self.state).is_dead = true;
+    }
+
+    /// Whether it has died.
     pub fn is_dead(&self) -> bool {
-        self.state.lock().unwrap().is_dead
+        locked(&self.state).is_dead
     }
 
     /// What keeps the next step from running.
     fn step(&self) -> Option<Fault> {
-        let (now, mut state) = (self.now(), self.state.lock().unwrap());
+        let (now, mut state) = (self.now(), locked(&self.state));
         match state.planned.take() {
-            Some((0, fault)) => state.suffer(fault, now),
+            Some((0, Fault::Death)) => state.is_dead = true,
+            Some((0, Fault::Pause(time))) => state.paused_until = now + time,
             Some((steps, fault)) => state.planned = Some((steps - 1, fault)),
             None => {}
         }
         let pause = (now < state.paused_until).then(|| Fault::Pause(state.paused_until - now));
         state.is_dead.then_some(Fault::Death).or(pause)
-    }
-}
-
-impl State {
-    fn suffer(&mut self, fault: Fault, now: Duration) {
-        match fault {
-            Fault::Death => self.is_dead = true,
-            Fault::Pause(time) => self.paused_until = now + time,
-        }
     }
 }
 
