@@ -72,6 +72,9 @@ pub struct StoredTable {
     /// The new columns whose values the repeated rows bring, and whose defaults follow them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unlogged_defaults: Vec<ColumnId>,
+    /// The names, in lower case, that columns have lost since changefeeds last got all its rows.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_columns: BTreeSet<String>,
     /// Set while it is rebuilt. The definition does not change until that is done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<Box<Rebuild>>,

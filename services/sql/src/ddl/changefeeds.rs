@@ -6,10 +6,13 @@
 use super::copy::Batches;
 use super::operation::Operation;
 use crate::binlog;
+use crate::catalog::StoredTable;
+use crate::schema::columns::is_hidden;
 use crate::schema::expression;
 use replication::source::{Notice, Recorder};
 use sql_query::schema::{Column, Table, TableName, same_name};
 use sql_types::{Kind, Result, Type, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The most bytes of values that a statement records for one table.
@@ -61,6 +64,19 @@ pub fn changes_values(old: &Table, new: &Table, has_warned: bool) -> bool {
                 || pads_otherwise(new, &from.ty, to)
         })
     })
+}
+
+/// Updates the names of the former columns, and returns whether a column has taken one of them. A
+/// sink still has the former column's values under that name.
+pub fn reuses_name(old: &StoredTable, new: &mut StoredTable) -> bool {
+    let names = |table: &Table| {
+        let shown = table.columns.iter().filter(|it| !is_hidden(it));
+        BTreeSet::from_iter(shown.map(|it| it.name.to_lowercase()))
+    };
+    let current = names(&new.table);
+    new.former_columns = &(&old.former_columns | &names(&old.table)) - &current;
+    // The rows of a new default that varies are all logged as updates.
+    new.unlogged_defaults.is_empty() && !old.former_columns.is_disjoint(&current)
 }
 
 /// Whether a generated column reads a number that gets other leading zeros, which needs no copy.

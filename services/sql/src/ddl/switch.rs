@@ -55,8 +55,10 @@ pub async fn run(
     }
     Arc::make_mut(&mut new.table).name = name;
     if !old.table.temporary {
+        let reuses_name = changefeeds::reuses_name(old, &mut new);
         let (old, table) = (&old.table, &new.table);
         let is_refilled = old.name != table.name
+            || reuses_name
             || has_removed
             || has_other_values
             || has_warned && has_invalid_date
@@ -77,6 +79,7 @@ pub async fn run(
             }
             changefeeds::emptied(op, &old.name)?;
             changefeeds::filled(op, table).await?;
+            new.former_columns.clear();
         }
     }
     let (mode, is_lossy) = (op.cx.mode, has_warned && !op.cx.mode.is_strict());

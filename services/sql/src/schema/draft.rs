@@ -45,6 +45,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
         sampled_id: None,
         histograms: Vec::new(),
         has_other_engine: false,
+        former_columns: Default::default(),
         repeats_rows: false,
         unlogged_defaults: Vec::new(),
         rebuild: None,

@@ -199,6 +199,22 @@ async fn a_definition_publishes_the_rows_that_it_moves_changes_or_removes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rows_are_published_again_if_a_column_takes_the_name_of_a_former_one() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    let script = "CREATE TABLE t (a INT, b INT, c INT); CREATE CHANGEFEED f;
+        INSERT INTO t VALUES (1, 2, 3); ALTER TABLE t DROP b; ALTER TABLE t ADD INDEX (a);
+        ALTER TABLE t ADD d INT DEFAULT 4; ALTER TABLE t ADD b INT DEFAULT 5;
+        ALTER TABLE t DROP c; ALTER TABLE t MODIFY a BIGINT; ALTER TABLE t RENAME COLUMN d TO c;
+        ALTER TABLE t ADD d INT DEFAULT 6";
+    run(&mut session(&engine).await, script).await.unwrap();
+    assert_eq!(
+        summary(&engine, "f").await.join(", "),
+        "c t {a:1,b:2,c:3}, t t, c t {a:1,b:5,c:3,d:4}, t t, c t {a:1,b:5,c:4}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn rows_are_published_again_if_a_type_changes_their_keys_or_generated_columns() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
