@@ -396,3 +396,27 @@ fn deep_a_myisam_table_is_copied_as_of_the_position_of_the_import() {
     replica.run("START REPLICA");
     replica.catch_up(&mut source);
 }
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_copy_and_a_comparison_tell_a_garbled_label_from_an_empty_one() {
+    let (mysql, underpin) = (MySql::start(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(mysql.address), underpin.client(0));
+    source.run(
+        "CREATE DATABASE d;\nCREATE TABLE d.t (s SET('é', 'a'), e ENUM('', 'a')) CHARSET latin1;
+        INSERT INTO d.t VALUES ('a', ''), (NULL, NULL);
+        ALTER TABLE d.t CONVERT TO CHARACTER SET utf8mb4",
+    );
+    let port = mysql.address.port();
+    replica.run(&format!(
+        "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {port}, \
+         SOURCE_USER = 'root';\nCOPY FROM REPLICATION SOURCE"
+    ));
+    let verdict = |it: &mut Client| text(&it.rows("COMPARE WITH REPLICATION SOURCE")[0][3]);
+    assert_eq!(verdict(&mut replica), "same");
+    source.run("UPDATE d.t SET s = 3");
+    replica.run("UPDATE d.t SET s = 3");
+    assert_eq!(verdict(&mut replica), "different");
+    replica.run("DROP DATABASE d");
+    assert_eq!(replica.error("COPY FROM REPLICATION SOURCE"), 1265);
+}

@@ -89,6 +89,16 @@ pub(super) const MYSQL: &[Case] = &[
         Same("SELECT HEX(e), e + 0 FROM relabeled"),
     ),
     (
+        "CREATE TABLE garbled (s SET('é', 'a')) CHARSET latin1;\nINSERT INTO garbled VALUES ('é,a');
+        ALTER TABLE garbled CONVERT TO CHARACTER SET utf8mb4",
+        Stop("has garbled it"),
+    ),
+    (
+        "CREATE TABLE shortened (e ENUM('tea', 'café')) CHARSET latin1;
+        ALTER TABLE shortened CONVERT TO CHARACTER SET utf8mb4;\nINSERT INTO shortened VALUES (2)",
+        Stop("has garbled it"),
+    ),
+    (
         "CREATE TABLE late (at DATETIME(6), t TIME(6) AS (TIME(at)) VIRTUAL);
         INSERT INTO late (at) VALUES ('2021-01-31 23:59:59.999999')",
         Warned,

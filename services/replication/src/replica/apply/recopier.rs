@@ -21,7 +21,7 @@ use crate::replica::client::catalog::{self, Object, SETTINGS, path, quote};
 use crate::replica::client::connection::Connection;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::position::{Mark, place};
-use crate::replica::client::snapshot;
+use crate::replica::client::{columns, snapshot};
 use crate::replica::import::copy::copy_rows;
 use crate::replica::import::plan::Item;
 use crate::replica::import::programs::{self, Program, Server};
@@ -234,7 +234,11 @@ impl<'a> Attempt<'a> {
         let (is_view, has_snapshots) =
             (!text.starts_with("CREATE TABLE"), text.contains("\n) ENGINE=InnoDB"));
         let mut item = Item::new(Object { name: name.clone(), is_view, has_snapshots });
-        item.read(&mut self.connection, text).await?;
+        let own = match texts(&mut *self.target, &columns::query(name)).await {
+            Err(error) if may_retry(&error) => return Err(error),
+            own => own.unwrap_or_default(),
+        };
+        item.read(&mut self.connection, text, &columns::read(&own)).await?;
         if !is_view {
             item.definition = without_unknown_indexes(&mut *self.target, name, &item.definition);
             item.inspect(&self.connection, &mut *self.target)?;

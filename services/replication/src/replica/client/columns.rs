@@ -22,7 +22,8 @@ pub struct Column {
     pub is_virtual: bool,
     pub is_stored_generated: bool,
     pub labels: Vec<String>,
-    /// The positions of the labels in which a `?` may stand for a character of four bytes.
+    /// The positions of the labels that may be others than the server shows. A `?` may stand for a
+    /// character of four bytes.
     pub unsure_labels: Vec<usize>,
 }
 
@@ -31,8 +32,12 @@ pub fn query(table: &TableName) -> String {
 }
 
 pub async fn list(connection: &mut Connection, table: &TableName) -> Result<Vec<Column>> {
-    let rows = connection.query(&query(table)).await?;
-    Ok(rows.iter().filter_map(|row| row.first_chunk()).map(Column::read).collect())
+    Ok(read(&connection.query(&query(table)).await?))
+}
+
+/// Reads the result of [`query`].
+pub fn read(rows: &[Vec<String>]) -> Vec<Column> {
+    rows.iter().filter_map(|row| row.first_chunk()).map(Column::read).collect()
 }
 
 /// The query for some columns of all rows. The types in each JSON document follow them, since its
@@ -86,6 +91,16 @@ impl Column {
             is_stored_generated: extra.contains("STORED GENERATED"),
             unsure_labels: (0..labels.len()).filter(is_unsure).collect(),
             labels,
+        }
+    }
+
+    /// `former` is this column before a schema change. MySQL's CONVERT TO CHARACTER SET utf8mb4 keeps
+    /// the bytes of a label, and SHOW then leaves out those that are invalid.
+    pub fn suspect_converted_labels(&mut self, former: &Column) {
+        if self.charset == "utf8mb4" && !former.charset.starts_with("utf8") {
+            let pairs = former.labels.iter().zip(&self.labels).enumerate();
+            let changed = pairs.filter(|(_, (old, new))| !old.is_ascii() && old != new);
+            self.unsure_labels.extend(changed.map(|(at, _)| at));
         }
     }
 
@@ -177,6 +192,10 @@ impl Column {
         let name = quote(&self.name);
         if self.ty.starts_with("float") || self.ty.starts_with("double(") {
             format!("CAST({name} AS DOUBLE)")
+        } else if self.has_empty_label() && self.charset == "utf8mb4" {
+            // A label of invalid bytes only looks empty. Its text fits no label here.
+            let is_valid = format!("HEX(CONVERT(CAST({name} AS BINARY) USING utf8mb4)) = HEX({name})");
+            format!("IF({is_valid}, CAST({name} AS UNSIGNED), {name})")
         } else if self.has_empty_label() {
             format!("CAST({name} AS UNSIGNED)")
         } else if self.charset == "ascii" || self.is_read_as_bytes() {

@@ -56,7 +56,7 @@ impl Plan {
             let home = databases.iter().find(|(name, _)| *name == object.name.database);
             let text = home.map_or(Ok(()), |it| it.1.clone().map(drop)).and(text.clone());
             let examined = async {
-                item.read(connection, text?).await?;
+                item.read(connection, text?, &[]).await?;
                 item.inspect(connection, target)
             };
             item.problem = answered(examined.await)?.err().map(|error| error.message);
@@ -146,20 +146,27 @@ impl Item {
         Item { object, definition, columns, parents, problem }
     }
 
-    /// Completes what SHOW CREATE has answered, and takes it as the definition.
-    pub async fn read(&mut self, connection: &mut Connection, mut text: String) -> Result<()> {
+    /// Completes what SHOW CREATE has answered, and takes it as the definition. `former` are the
+    /// columns that the table has here.
+    pub async fn read(&mut self, connection: &mut Connection, mut text: String, former: &[Column]) -> Result<()> {
         let name = &self.object.name;
         if !self.object.is_view {
             self.columns = columns::list(connection, name).await?;
         }
-        for column in self.columns.iter_mut().filter(|it| !it.unsure_labels.is_empty()) {
+        for column in &mut self.columns {
+            if let Some(former) = former.iter().find(|it| it.name == column.name) {
+                column.suspect_converted_labels(former);
+            }
+            if column.unsure_labels.is_empty() {
+                continue;
+            }
             column.reveal_labels(connection, name).await?;
             let quoted = quote(&column.name);
             let shown = format!("{quoted} {}", column.ty);
             if !column.unsure_labels.is_empty() || !text.contains(&shown) {
                 let message = format!(
-                    "the source shows a ? in a label of {quoted}, as it does for an emoji; grant \
-                     CREATE TEMPORARY TABLES to the user, so that the label can be read"
+                    "a label of {quoted} cannot be read. If it has an emoji, grant CREATE TEMPORARY \
+                     TABLES to the user; if CONVERT TO has garbled it, define it again with MODIFY"
                 );
                 return Err(Error::new(1235, message));
             }
