@@ -25,7 +25,7 @@ pub async fn run(
     cx.zone = TimeZone::parse("+00:00")?;
     for name in names {
         let name = session.resolve(name)?;
-        if !session.temporary.contains_key(&name) {
+        if !session.tables.is_temporary(&name) {
             session.access.require(&access::SELECT, &name)?;
         }
         let checksum = match sum(session, cx, &name, is_quick).await {

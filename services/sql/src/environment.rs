@@ -36,16 +36,15 @@ impl sql_query::Session for Session {
 
     fn relation(&mut self, name: &TableName) -> Result<Option<Relation>> {
         if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
-            let listing = self.listing.as_ref().filter(|(table, _)| table.name == *name);
+            let listing = self.tables.listing.as_ref().filter(|(table, _)| table.name == *name);
             let table =
                 listing.map_or_else(|| system_tables::table(&name.name), |it| Ok(it.0.clone()));
             return Ok(Some(Relation::Virtual(table?)));
         }
-        let temporary = self.temporary.get(name).map(|stored| &stored.table);
-        if let Some(table) = self.overlay.as_ref().filter(|it| it.name == *name).or(temporary) {
+        if let Some(table) = self.tables.find(name) {
             return Ok(Some(Relation::Table(Arc::clone(table))));
         }
-        self.planning.read_catalog = true;
+        self.plans.asked.read_catalog = true;
         if system_tables::has_topic_tables(&self.catalog, &name.database) {
             return Ok(Some(Relation::Table(topic_tables::table(self, name)?)));
         }
@@ -71,17 +70,18 @@ impl sql_query::Session for Session {
 
     fn parent(&mut self, name: &TableName) -> Option<Arc<Table>> {
         let stored = || self.catalog.table(name).map(|stored| &stored.table);
-        let table = self.overlay.as_ref().filter(|it| it.name == *name).or_else(stored).cloned();
-        self.planning.read_catalog = true;
+        let table =
+            self.tables.overlay.as_ref().filter(|it| it.name == *name).or_else(stored).cloned();
+        self.plans.asked.read_catalog = true;
         table
     }
 
     fn children(&mut self, parent: &TableName) -> Vec<Arc<Table>> {
-        if self.overlay.is_some() {
+        if self.tables.overlay.is_some() {
             return Vec::new();
         }
         // The rows of a table that a replica copies again do not belong to those of the others.
-        let copied = &self.replication.copied;
+        let copied = &self.replay.copied;
         let children = self.catalog.children(parent).map(|child| Arc::clone(&child.table));
         children.filter(|child| copied.contains(&child.name) == copied.contains(parent)).collect()
     }
@@ -100,7 +100,7 @@ impl sql_query::Session for Session {
     fn count_row(&mut self, table: &Arc<Table>, growth: i64) {
         // The copy of a table takes over its statistics.
         let is_copy = || self.catalog.table(&table.name).is_some_and(|it| it.table.id != table.id);
-        if self.overlay.is_none() || !is_copy() {
+        if self.tables.overlay.is_none() || !is_copy() {
             self.transactions.changes.add(table, 1, growth);
         }
     }
@@ -119,12 +119,12 @@ impl sql_query::Session for Session {
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {
-        self.planning.privileges.push((privilege, table.clone(), None));
+        self.plans.asked.privileges.push((privilege, table.clone(), None));
         check_privilege(self, privilege, table, None)
     }
 
     fn check_definer(&mut self, definer: &str, it: Privilege, table: &TableName) -> Result<()> {
-        self.planning.privileges.push((it, table.clone(), Some(definer.to_owned())));
+        self.plans.asked.privileges.push((it, table.clone(), Some(definer.to_owned())));
         check_privilege(self, it, table, Some(definer))
     }
 
@@ -138,7 +138,7 @@ impl sql_query::Session for Session {
         equal: &'a [(usize, Value)],
     ) -> BoxFuture<'a, Result<Vec<Vec<Value>>>> {
         Box::pin(async move {
-            match self.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
+            match self.tables.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
                 Some((_, rows)) => Ok(rows.clone()),
                 None if table.name.name == crate::digests::TABLE => {
                     information_schema::digests::rows(self).await
@@ -158,8 +158,8 @@ impl sql_query::Session for Session {
     }
 
     fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value> {
-        self.planning.read_variables = true;
-        self.planning.read_catalog |= variables::is_read_globally(scope, name);
+        self.plans.asked.read_variables = true;
+        self.plans.asked.read_catalog |= variables::is_read_globally(scope, name);
         gtids::note_read(self, name);
         variables::read(self, scope, name)
     }
@@ -169,7 +169,7 @@ impl sql_query::Session for Session {
     }
 
     fn set_user_variable(&mut self, name: &str, value: Value, ty: Type) {
-        self.plan_epoch += 1;
+        self.plans.invalidate();
         self.user_variables.insert(name.to_owned(), (value, ty));
     }
 
@@ -191,7 +191,7 @@ impl sql_query::Session for Session {
     fn stored_function(&mut self, name: &TableName) -> Option<StoredFunction> {
         let found = self.catalog.programs.function(name);
         // A program that runs has a recent catalog, and would ask for it in each turn of a loop.
-        self.planning.read_catalog |= found.is_none() || !self.programs.is_running();
+        self.plans.asked.read_catalog |= found.is_none() || !self.programs.is_running();
         found
     }
 
@@ -245,9 +245,7 @@ pub fn check_privilege(
     definer: Option<&str>,
 ) -> Result<()> {
     let is_system = table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA);
-    let is_own = session.temporary.contains_key(table)
-        || session.overlay.as_ref().is_some_and(|it| it.name == *table);
-    if is_own && privilege != Privilege::Execute {
+    if session.tables.find(table).is_some() && privilege != Privilege::Execute {
         return Ok(());
     }
     // There are no views of topics. One whose table has become a topic borrows no permission.

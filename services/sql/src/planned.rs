@@ -39,6 +39,6 @@ pub fn audit_writes(session: &Session, plan: &Plan, checked: &Checked) {
         (Privilege::Delete, access::DELETE),
     ] {
         let names = checked.iter().filter(|it| it.0 == privilege).map(|(_, name, _)| name);
-        session.access.audit_write(&action, names.filter(|it| !session.temporary.contains_key(it)));
+        session.access.audit_write(&action, names.filter(|it| !session.tables.is_temporary(it)));
     }
 }

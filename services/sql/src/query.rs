@@ -11,10 +11,10 @@ use crate::builtins::gtids;
 use crate::catalog::metadata_lock;
 use crate::catalog::stored::{self, GENERATION};
 use crate::results::{Collected, Done, ResultSink};
-use crate::session::replication::{await_defaults, lacks_defaults};
+use crate::session::binlog::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
-use crate::session::{CachedPlan, Planning, Scope, Session, WRITERS_LOCK, locks};
-use crate::{forward, planned, syntax, topic_tables};
+use crate::session::{CachedPlan, Dependencies, Scope, Session, WRITERS_LOCK, locks};
+use crate::{binlog, forward, planned, syntax, topic_tables};
 use sql_query::schema::{Table, TableKind, TableName};
 use sql_query::{Environment, Outcome, Plan, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -85,7 +85,7 @@ pub async fn run(
             cx.take_warnings();
             continue;
         }
-        let (mut scope, epoch) = (enter(session, plan)?, session.plan_epoch);
+        let (mut scope, epoch) = (enter(session, plan)?, session.plans.epoch());
         let can_repeat =
             scope.is_autocommit() && plan.columns().is_none() && !statement.assigns_variables();
         let is_autocommit = scope.is_autocommit();
@@ -102,13 +102,8 @@ pub async fn run(
                 Ok(true) if scope.read_only && plan.locks_for_update() => Err(read_only_error()),
                 Ok(true) => {
                     execute(session, cx, &scope, plan, values, sink).await.and_then(|done| {
-                        crate::binlog::statements::record(
-                            session,
-                            cx,
-                            &scope.txn,
-                            (plan, privileges),
-                        )
-                        .map(|()| done)
+                        binlog::statements::record(session, cx, &scope.txn, (plan, privileges))?;
+                        Ok(done)
                     })
                 }
                 Err(error) => Err(error),
@@ -120,7 +115,7 @@ pub async fn run(
             // has changed its session's variables or locks would do so twice.
             Err(error)
                 if error.is_deadlock()
-                    && session.plan_epoch == epoch
+                    && session.plans.epoch() == epoch
                     && can_repeat
                     && session.locks.named_count() == named_locks
                     && attempt < ATTEMPTS =>
@@ -276,7 +271,7 @@ async fn plan(
     values: &[Value],
 ) -> Result<CachedPlan> {
     if let Some(cached) = cached
-        && cached.valid_for == Some((session.catalog.version, session.plan_epoch))
+        && cached.valid_for == Some((session.catalog.version, session.plans.epoch()))
         && cached.plan.accepts(values)
     {
         for (privilege, table, definer) in &cached.privileges {
@@ -285,17 +280,16 @@ async fn plan(
         return Ok(cached);
     }
     loop {
-        session.planning = Planning::default();
-        let (result, version) = (statement.plan(session, cx, values), session.catalog.version);
-        let Planning { privileges, read_catalog, read_variables, topics } =
-            std::mem::take(&mut session.planning);
+        let ((result, asked), version) =
+            (session.plan(statement, cx, values), session.catalog.version);
+        let Dependencies { privileges, read_catalog, read_variables, topics } = asked;
         if gtids::were_missed(session) {
             Box::pin(gtids::load(session)).await?;
             continue;
         }
         let error = match result {
             Ok(plan) => {
-                let valid_for = (!read_variables).then_some((version, session.plan_epoch));
+                let valid_for = (!read_variables).then_some((version, session.plans.epoch()));
                 return Ok(CachedPlan { plan, valid_for, privileges, read_catalog });
             }
             Err(error) => error,

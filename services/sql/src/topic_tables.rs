@@ -29,7 +29,7 @@ pub fn table(session: &mut Session, name: &TableName) -> Result<Arc<Table>> {
     let mut found = Some(offsets_table()).filter(|table| table.name == *name);
     if name.database == TOPICS {
         found = session.engine.topic_tables.known(&name.name);
-        session.planning.topics.push((name.name.clone(), found.as_ref().map(|it| it.kind)));
+        session.plans.asked.topics.push((name.name.clone(), found.as_ref().map(|it| it.kind)));
     }
     found.ok_or_else(|| Error::no_such_table(&name.database, &name.name))
 }
@@ -92,10 +92,8 @@ pub async fn plan(
     values: &[Value],
 ) -> Result<Plan> {
     loop {
-        session.planning.topics.clear();
-        let planned = statement.plan(session, cx, values);
-        let asked = std::mem::take(&mut session.planning.topics);
-        if !Box::pin(reload(session, &asked)).await? {
+        let (planned, asked) = session.plan(statement, cx, values);
+        if !Box::pin(reload(session, &asked.topics)).await? {
             return planned;
         }
         cx.take_warnings();
@@ -107,7 +105,7 @@ pub async fn are_current(session: &mut Session, tables: &[(Arc<Table>, bool)]) -
     for (table, _) in tables.iter().filter(|it| matches!(it.0.kind, TableKind::Topic { .. })) {
         let current = session.engine.topic_tables.load(&table.name.name, SCHEMA_LASTS);
         if current.await?.is_none_or(|current| current.kind != table.kind) {
-            session.plan_epoch += 1;
+            session.plans.invalidate();
             return Ok(false);
         }
     }

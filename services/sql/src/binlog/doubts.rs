@@ -4,7 +4,7 @@
 use super::known;
 use crate::schema::columns::is_hidden;
 use crate::schema::expression;
-use crate::session::replication::Zones;
+use crate::session::binlog::Zones;
 use sql_query::expression_calls;
 use sql_query::schema::{Column, Generated, Table};
 use sql_types::{Context, Result, SqlMode, Value};

@@ -25,8 +25,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs a check if the session's changes go to a MySQL server, or come from one.
 pub fn protect(session: &Session, check: impl FnOnce() -> Result<()>) -> Result<()> {
-    let replication = &session.replication;
-    if replication.copies_rows && !replication.applies_cluster && !replication.replays_saved() {
+    let replay = &session.replay;
+    if replay.copies_rows && !replay.applies_cluster && !replay.replays_saved() {
         return check();
     } else if !session.variables.logs_changes || !is_followed(session) {
         return Ok(());
@@ -44,7 +44,7 @@ pub struct Follower {
 
 impl Follower {
     pub fn of(session: &Session) -> Option<Follower> {
-        let is_server = session.replication.is_mysql_server || super::is_mariadb(session);
+        let is_server = session.binlog.client_program == "mysqld" || super::is_mariadb(session);
         is_server.then(|| Follower { next_check: Instant::now() })
     }
 

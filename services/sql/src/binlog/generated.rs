@@ -7,7 +7,7 @@
 use super::doubts;
 use crate::schema::expression;
 use crate::session::Session;
-use crate::session::replication::{Analysis, Generator, Zones};
+use crate::session::binlog::{Analysis, Generator, Zones};
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
@@ -48,7 +48,7 @@ pub fn settings_to_log(
         return Ok(stop);
     }
     // A row that is repeated after ALTER TABLE has not been computed again.
-    let may_differ = session.replication.copies_rows
+    let may_differ = session.replay.copies_rows
         || before == after
         || doubts::matches_patterns(&table)
             && session.variables.context(0).mode.has(SqlMode::NO_BACKSLASH_ESCAPES);
@@ -79,7 +79,7 @@ fn modes_that_damage_indexes<'a>(
 
 /// An import or a restore writes through a definition in which the stored columns are ordinary.
 fn has_given_values(session: &Session) -> bool {
-    let is_import = session.replication.copies_rows && session.overlay.is_some();
+    let is_import = session.replay.copies_rows && session.tables.overlay.is_some();
     is_import || session.variables.keeps_generated
 }
 
@@ -93,7 +93,7 @@ pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
 /// Analyzes a table's generated columns. The result is kept, because it takes binding each
 /// expression of the table.
 pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysis>> {
-    let kept = &mut session.replication.analyses;
+    let kept = &mut session.binlog.analyses;
     if let Some(found) = kept.iter().find(|it| Arc::ptr_eq(&it.table, table)) {
         return Ok(Arc::clone(found));
     }
@@ -201,7 +201,7 @@ pub fn dates_met(
 }
 
 fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {
-    let known = &mut session.replication.generators;
+    let known = &mut session.binlog.generators;
     match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
         Some(at) => known.remove(at),
         None => {
@@ -212,8 +212,8 @@ fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {
 }
 
 fn keep_generator(session: &mut Session, generator: Generator) {
-    session.replication.generators.truncate(TABLES_KEPT - 1);
-    session.replication.generators.insert(0, generator);
+    session.binlog.generators.truncate(TABLES_KEPT - 1);
+    session.binlog.generators.insert(0, generator);
 }
 
 /// The position of a stored generated column of `old` that `new` has too, and a row whose value there
@@ -225,8 +225,7 @@ pub async fn stale_value(
     new: &Table,
 ) -> Result<Option<(usize, Vec<Value>)>> {
     // Any value that a source has stored may be stale, for example after one of its triggers.
-    let columns =
-        if session.replication.copies_rows { kept(old, new) } else { may_be_stale(old, new) };
+    let columns = if session.replay.copies_rows { kept(old, new) } else { may_be_stale(old, new) };
     if columns.is_empty() {
         return Ok(None);
     }

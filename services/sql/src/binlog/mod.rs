@@ -29,7 +29,8 @@ use std::time::Duration;
 
 /// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
 pub fn records_rows(session: &Session) -> bool {
-    session.variables.logs_changes && (session.overlay.is_none() || session.replication.fills_table)
+    session.variables.logs_changes
+        && (session.tables.overlay.is_none() || session.tables.is_filling)
 }
 
 pub fn row_changed(
@@ -43,7 +44,7 @@ pub fn row_changed(
     }
     let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
     session.engine.statistics.rows_changed[kind].fetch_add(1, Relaxed);
-    if session.replication.statement.is_some() {
+    if session.binlog.statement.is_some() {
         return for_changefeeds(session, txn, table, change);
     }
     let settings = RowSettings {
@@ -51,7 +52,7 @@ pub fn row_changed(
         generated_under: generated::settings_to_log(session, txn, table, change)?,
         audience: Audience::All,
     };
-    session.replication.recorder.row_changed(txn, table, change, settings)?;
+    session.binlog.recorder.row_changed(txn, table, change, settings)?;
     change.1.map_or(Ok(()), |row| assertion::record(session, txn, table, row))
 }
 
@@ -64,7 +65,7 @@ pub fn for_changefeeds(
 ) -> Result<()> {
     let audience = Audience::Changefeeds;
     let settings = RowSettings { foreign_key_checks: true, generated_under: None, audience };
-    session.replication.recorder.row_changed(txn, table, change, settings)
+    session.binlog.recorder.row_changed(txn, table, change, settings)
 }
 
 /// The replica's system may be in another zone than `SYSTEM` is here.
@@ -79,11 +80,11 @@ pub async fn definition(
     txn: &Transaction,
     (database, text): (Option<String>, &[u8]),
 ) -> Result<()> {
-    claim(session, txn).await?;
+    session.replay.store_claim(txn).await?;
     if !session.variables.logs_changes {
         return Ok(());
     }
-    if let Some(origin) = &session.replication.origin {
+    if let Some(origin) = &session.replay.origin {
         Recorder::origin(txn, origin)?;
     }
     let text = hide_extensions(&comments::settle(text, cx.mode)?, cx.mode)?;
@@ -184,22 +185,6 @@ pub fn with_definer(text: &[u8], mode: SqlMode, definer: &access::Definer) -> Re
     Ok([&text[..start], clause.as_bytes(), &text[end..]].concat())
 }
 
-/// In the applier's session, moves its position past the running statement.
-pub async fn claim(session: &Session, txn: &Transaction) -> Result<()> {
-    match &session.replication.claim {
-        Some((claim, false)) => claim.store(txn).await,
-        _ => Ok(()),
-    }
-}
-
-/// Call this when the transaction of [`claim`] has committed and the statement goes on. An index
-/// build does that, because it is finished by another node if this one dies.
-pub fn note_claimed(session: &mut Session) {
-    if let Some((_, is_stored)) = &mut session.replication.claim {
-        *is_stored = true;
-    }
-}
-
 pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
     session.access.require_on_server(&access::REPLICATE)?;
     session.transactions.rollback().await;
@@ -211,7 +196,8 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
     let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
     // MariaDB stops at any assertion, since it lacks the function.
-    let runs_assertions = session.replication.feeds_mysql || is_mariadb(session);
+    let runs_assertions = matches!(&session.binlog.client_program[..], b"mysqld" | b"mysqlbinlog")
+        || is_mariadb(session);
     let identity = session.engine.identity().await?;
     let txn = session.engine.store.begin(Isolation::RepeatableRead);
     let executed = Replica::executed(&txn, &identity).await?.gtids;

@@ -2,7 +2,7 @@
 //!
 //! The calls come from binding the statement, so they include those in its views.
 
-use crate::session::{Planning, Session};
+use crate::session::Session;
 use crate::syntax::varying::{is_call, is_varying, is_word};
 use sql_query::syntax::TokenWithSpan;
 use sql_query::{BoundCall, Statement};
@@ -29,12 +29,11 @@ const ORDERED: &[&str] = &[
 /// The errors of `ONLY_FULL_GROUP_BY`.
 const UNGROUPED: [u16; 2] = [1055, 1140];
 
-/// Plans a statement, and leaves what it uses in the session's `planning`.
+/// What a statement depends on if `ONLY_FULL_GROUP_BY` would refuse it.
 pub fn ungrouped_column(session: &mut Session, statement: &Statement) -> Result<Option<String>> {
     let mut cx = session.new_context();
     cx.mode.0 |= SqlMode::ONLY_FULL_GROUP_BY.0;
-    session.planning = Planning::default();
-    match statement.plan(session, &cx, &[]) {
+    match session.plan(statement, &cx, &[]).0 {
         Err(error) if UNGROUPED.contains(&error.code) => {
             Ok(Some("the row that a group takes an ungrouped column from".into()))
         }

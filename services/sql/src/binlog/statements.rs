@@ -23,15 +23,13 @@ type Used = (Privilege, TableName, Option<String>);
 pub async fn prepare(session: &mut Session, statement: &Statement, text: &[u8]) -> Result<()> {
     session.refresh().await?;
     let verdict = judge(session, statement).unwrap_or_else(|error| Err(error.message));
-    session.replication.statement_verdict = Some(verdict);
-    session.replication.statement = Some(bytes::Bytes::copy_from_slice(text));
+    session.binlog.statement = Some((bytes::Bytes::copy_from_slice(text), verdict));
     Ok(())
 }
 
 fn judge(session: &mut Session, statement: &Statement) -> Result<Verdict> {
     let cx = &session.new_context();
-    session.planning = Default::default();
-    let plan = statement.plan(session, cx, &[])?;
+    let plan = session.plan(statement, cx, &[]).0?;
     let tables = &Vec::from_iter(plan.named_tables().map(|(table, _)| table));
     let database = session.database.as_deref();
     statement.narrow_shape(Inputs {
@@ -54,13 +52,11 @@ pub fn record(
     if !session.variables.logs_statements || !super::records_rows(session) || !writes_stored {
         return Ok(());
     }
-    let state = &session.replication;
-    let Some((text, verdict)) = state.statement.as_ref().zip(state.statement_verdict.as_ref())
-    else {
+    let Some((text, verdict)) = &session.binlog.statement else {
         return Err(refusal("is prepared, or is part of another statement"));
     };
     let is_table = |name: &TableName| {
-        !session.temporary.contains_key(name)
+        !session.tables.is_temporary(name)
             && matches!(session.catalog.objects.get(name), Some(Object::Table(_)))
     };
     let why = match () {

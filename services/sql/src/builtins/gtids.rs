@@ -3,7 +3,8 @@
 //! Planning reads variables and cannot wait. So it notes that it has missed them, they are loaded,
 //! and the statement is planned again. They are kept until the statement ends.
 
-use crate::session::{ReplicationVariables, Session};
+use crate::session::Session;
+use crate::session::binlog::ReplicationVariables;
 use crate::settings::BINLOG_RETENTION;
 use replication::GtidSet;
 use replication::replica::{Replica, Status};
@@ -19,19 +20,18 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// Called when planning reads a variable.
 pub fn note_read(session: &mut Session, name: &str) {
-    if matches!(session.replication.variables, ReplicationVariables::Unread)
-        && COMPUTED.contains(&name)
+    if matches!(session.binlog.variables, ReplicationVariables::Unread) && COMPUTED.contains(&name)
     {
-        session.replication.variables = ReplicationVariables::Missed;
+        session.binlog.variables = ReplicationVariables::Missed;
     }
 }
 
 pub fn were_missed(session: &Session) -> bool {
-    matches!(session.replication.variables, ReplicationVariables::Missed)
+    matches!(session.binlog.variables, ReplicationVariables::Missed)
 }
 
 pub fn forget(session: &mut Session) {
-    session.replication.variables = ReplicationVariables::Unread;
+    session.binlog.variables = ReplicationVariables::Unread;
 }
 
 pub async fn load(session: &mut Session) -> Result<()> {
@@ -40,7 +40,7 @@ pub async fn load(session: &mut Session) -> Result<()> {
     let executed = Replica::executed(&txn, &identity).await?;
     let feed_start = store.feed_start().await.map_err(store_error)?;
     let purged = Replica::purged(&txn, &identity, feed_start).await?;
-    session.replication.variables = ReplicationVariables::Read { identity, executed, purged };
+    session.binlog.variables = ReplicationVariables::Read { identity, executed, purged };
     Ok(())
 }
 
@@ -48,7 +48,7 @@ pub fn read(session: &Session, name: &str) -> Option<Value> {
     if name == "binlog_expire_logs_seconds" {
         return Some((session.engine.context.settings().number(BINLOG_RETENTION) * 3600).into());
     }
-    let ReplicationVariables::Read { identity, executed, purged } = &session.replication.variables
+    let ReplicationVariables::Read { identity, executed, purged } = &session.binlog.variables
     else {
         return None;
     };

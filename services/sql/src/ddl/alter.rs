@@ -191,7 +191,7 @@ async fn define(
         matches!(change, Change::Rename(_) | Change::RenameColumn(..) | Change::ReplaceColumn(..))
     });
     let mut parents = BTreeSet::new();
-    if !op.session.temporary.contains_key(name) {
+    if !op.session.tables.is_temporary(name) {
         op.session.locks.check_write(name)?;
         parents = create::parents(op, name, changes)?;
         op.lock(|catalog| locked_tables(catalog, name, may_rename.then_some(&new_name), &parents))
@@ -250,9 +250,9 @@ fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Res
             new_name = op.session.resolve(to)?;
         }
     }
-    if op.session.temporary.contains_key(name) {
+    if op.session.tables.is_temporary(name) {
         op.session.access.require_in_database(&access::TEMPORARY, &new_name)?;
-        if new_name != *name && op.session.temporary.contains_key(&new_name) {
+        if new_name != *name && op.session.tables.is_temporary(&new_name) {
             return Err(Error::table_exists(&new_name.name));
         }
         return Ok(new_name);
@@ -308,7 +308,7 @@ async fn copy_locked(
     Arc::make_mut(new).id = id;
     op.session.engine.scratch.mark(&op.session.store, id).await?;
     // The session removes the copy after the statement, unless its mark is taken off by then.
-    op.session.discarded.push(id);
+    op.session.tables.discard(id);
     numbering::begin(op, old, new, changes).await?;
     copy::rows(op, (old, new), findings).await
 }

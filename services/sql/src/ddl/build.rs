@@ -14,7 +14,6 @@
 use super::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
 use super::operation::Operation;
 use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
-use crate::binlog;
 use crate::catalog::stored::{self, progress_key};
 use crate::catalog::{Build, Catalog, StoredTable};
 use crate::engine::Engine;
@@ -56,7 +55,7 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
     new.build = Some(Build {
         statement,
         database: op.session.database.clone(),
-        origin: op.session.replication.origin.clone(),
+        origin: op.session.replay.origin.clone(),
         is_unlogged: !op.session.variables.logs_changes,
         mode: Some(op.cx.mode.0),
     });
@@ -69,9 +68,9 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
         .map_err(store_error)?;
     let mut edit = op.edit().await?;
     edit.put_table(new.clone())?;
-    binlog::claim(op.session, edit.transaction()).await?;
+    op.session.replay.store_claim(edit.transaction()).await?;
     edit.commit().await?;
-    binlog::note_claimed(op.session);
+    op.session.replay.note_stored();
     run(op, &new).await
 }
 
@@ -109,7 +108,7 @@ async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     };
     tracing::info!(table = stored.table.name.name, "resuming an index build");
     session.database.clone_from(&build.database);
-    session.replication.origin.clone_from(&build.origin);
+    session.replay.origin.clone_from(&build.origin);
     session.variables.logs_changes = !build.is_unlogged;
     let (text, mut cx) = (build.statement.as_bytes(), session.new_context());
     cx.mode = build.mode.map_or(cx.mode, SqlMode);
@@ -134,7 +133,7 @@ async fn run(op: &mut Operation<'_>, stored: &StoredTable) -> Result<()> {
 }
 
 async fn fill(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
-    op.session.overlay = Some(Arc::clone(table));
+    op.session.tables.overlay = Some(Arc::clone(table));
     let unrelated = Arc::new(Table { foreign_keys: Vec::new(), ..Table::clone(table) });
     let (writer, mut size) = (TableWriter::new(unrelated, op.session, op.cx)?, BATCH_ROWS_FIRST);
     let usual_wait = op.session.variables.settings.lock_wait;

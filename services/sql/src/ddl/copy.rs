@@ -41,7 +41,7 @@ impl Converter {
         if keeps_counter(old, new) {
             op.cx.mode = SqlMode::parse(&format!("{},NO_AUTO_VALUE_ON_ZERO", op.cx.mode))?;
         }
-        op.session.overlay = Some(Arc::clone(new));
+        op.session.tables.overlay = Some(Arc::clone(new));
         let mut writer = TableWriter::new(Arc::new(target), op.session, op.cx)?;
         if keeps_dates {
             let dated = targets.iter().copied().filter(|at| new.columns[*at].ty.has_date());
@@ -166,7 +166,7 @@ pub fn as_alter_error(error: Error) -> Error {
 
 /// Checks the rows of `table` against the constraints of `unchecked`.
 pub async fn validate(op: &mut Operation<'_>, table: &Arc<Table>, unchecked: Table) -> Result<()> {
-    op.session.overlay = Some(Arc::clone(table));
+    op.session.tables.overlay = Some(Arc::clone(table));
     let checker = TableWriter::new(Arc::new(unchecked), op.session, op.cx)?;
     let mut batches = Batches::new(op, table, "checking constraints")?;
     while let Some((txn, rows)) = batches.next(op).await? {

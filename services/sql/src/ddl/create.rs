@@ -7,7 +7,6 @@ use crate::catalog::stored::Record;
 use crate::results::{Presentation, ResultSink};
 use crate::schema::draft::{self, check_name};
 use crate::schema::{columns, constraints, expression};
-use crate::session::replication::check_local_times;
 use crate::syntax::change::Change;
 use crate::syntax::table::CreateTable;
 use crate::{access, schema};
@@ -74,7 +73,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     }
     let exists = if statement.temporary {
         op.session.refresh().await?;
-        op.session.temporary.contains_key(&name)
+        op.session.tables.is_temporary(&name)
     } else {
         let mut wanted = parents(op, &name, &statement.changes)?;
         // A table that exists is not locked, so that IF NOT EXISTS does not wait for its users.
@@ -115,13 +114,13 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     };
     if statement.temporary {
         match &filled {
-            Ok(_) => drop(op.session.temporary.insert(stored.table.name.clone(), Arc::new(stored))),
-            Err(_) => op.session.discarded.push(id),
+            Ok(_) => op.session.tables.add(stored),
+            Err(_) => op.session.tables.discard(id),
         }
         return filled;
     }
     let outcome = filled?;
-    check_local_times(op.session, op.cx)?;
+    op.session.replay.check_local_times(op.cx)?;
     let mut edit = op.edit().await?;
     stored.complete_since = edit.catalog().generation;
     if statement.query.is_none() && statement.like.is_none() {
@@ -268,8 +267,8 @@ async fn fill(
 ) -> Result<Outcome> {
     let names = source.columns.iter().map(|column| &column.name);
     let positions: Vec<usize> = names.filter_map(|name| table.column_named(name)).collect();
-    op.session.overlay = Some(Arc::clone(table));
-    op.session.replication.fills_table = true;
+    op.session.tables.overlay = Some(Arc::clone(table));
+    op.session.tables.is_filling = true;
     let mut writer = TableWriter::new(Arc::clone(table), op.session, op.cx)?;
     let copied = source.columns.iter().zip(&positions).filter(|&(from, &to)| {
         from.origin.is_some() && sql_types::copies_date(&from.ty, &table.columns[to].ty, op.cx)

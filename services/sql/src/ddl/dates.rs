@@ -23,7 +23,7 @@ pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
         // MySQL converts some texts in place. If a source had made a copy, its strict statement
         // would have failed at such a date.
         let keeps_text = match is_strict {
-            true => op.session.replication.copies_rows,
+            true => op.session.replay.copies_rows,
             false => {
                 [from, to].map(|it| it.collation.charset()) == [Charset::Utf8mb3, Charset::Utf8mb4]
             }

@@ -43,7 +43,7 @@ pub async fn tables(
     for name in names {
         let name = op.session.resolve(name)?;
         let repeated = Error::new(1066, format!("Not unique table/alias: '{}'", name.name));
-        let is_temporary = op.session.temporary.contains_key(&name);
+        let is_temporary = op.session.tables.is_temporary(&name);
         if !is_temporary && !only_temporary {
             op.session.access.require(&access::DROP, &name)?;
             op.session.locks.check_write(&name)?;
@@ -51,7 +51,7 @@ pub async fn tables(
         }
         // A function or a trigger must not take a table away from the statement that runs it.
         let in_use = &op.session.programs.tables_in_use;
-        if op.session.temporary.get(&name).is_some_and(|it| in_use.contains(&it.table.id)) {
+        if op.session.tables.temporary(&name).is_some_and(|it| in_use.contains(&it.table.id)) {
             return Err(Error::new(1137, format!("Can't reopen table: '{}'", name.name)));
         }
         if !(if is_temporary { &mut temporary } else { &mut stored }).insert(name) {
@@ -73,15 +73,14 @@ pub async fn tables(
         op.publish_text(edit, logged.as_bytes()).await?;
         scratch::forget_counters(&op.session.store, &dropped).await;
     }
-    let removed = temporary.iter().filter_map(|name| op.session.temporary.remove(name));
-    op.session.discarded.extend(removed.map(|stored| stored.table.id));
+    temporary.iter().for_each(|name| op.session.tables.remove(name));
     Ok(())
 }
 
 /// Gives the table a new id, and with it an empty range of keys and new counters.
 pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     let name = op.session.resolve(name)?;
-    if !op.session.temporary.contains_key(&name) {
+    if !op.session.tables.is_temporary(&name) {
         op.session.access.require(&access::DROP, &name)?;
         op.session.locks.check_write(&name)?;
         op.lock(|_| [name.clone()].into()).await?;
@@ -91,8 +90,8 @@ pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     let mut new = StoredTable { table, statistics: None, ..StoredTable::clone(&old) };
     if old.table.temporary {
         op.session.engine.scratch.mark(&op.session.store, id).await?;
-        op.session.temporary.insert(name, Arc::new(new));
-        op.session.discarded.push(old.table.id);
+        op.session.tables.remove(&name);
+        op.session.tables.add(new);
         return Ok(());
     }
     let mut edit = op.edit().await?;

@@ -107,9 +107,8 @@ pub async fn execute(
         order = operation.order;
         cx.mode = mode;
         session.programs.table_in_creation = outer;
-        session.overlay = None;
-        session.replication.fills_table = false;
-        session.plan_epoch += 1;
+        (session.tables.overlay, session.tables.is_filling) = (None, false);
+        session.plans.invalidate();
         txn.rollback().await;
         match result {
             Err(error) if order.retries(&error, attempt) && !is_temporary => attempt += 1,

@@ -172,8 +172,7 @@ pub async fn amend(
     table: &Table,
     change: impl FnOnce(&mut StoredTable),
 ) -> Result<()> {
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
-    let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    let mut edit = session.edit_catalog().await?;
     let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
     let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
     change(&mut stored);

@@ -10,7 +10,7 @@ use super::{conversion, defaults, numbering, switch};
 use crate::binlog::{doubts, followers, known};
 use crate::restore::STAGED;
 use crate::schema::expression;
-use crate::session::replication::Zones;
+use crate::session::binlog::Zones;
 use crate::syntax::change::Change;
 use crate::syntax::column::{DefaultSpec, conflicting_charsets};
 use crate::syntax::cursor::Cursor;
@@ -128,7 +128,7 @@ pub fn has_uncertain_default(
 
 fn is_logged(op: &Operation, table: &Table) -> bool {
     switch::may_repeat(op, table)
-        && !op.session.replication.copies_rows
+        && !op.session.replay.copies_rows
         && !table.name.name.starts_with(STAGED)
 }
 

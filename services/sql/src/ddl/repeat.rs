@@ -9,7 +9,7 @@
 //!
 //! That changes if the updates bring the values of a [new default](super::defaults). A replica can
 //! apply each only once, and no other change of the row before it. So the table's writers
-//! [wait](crate::session::replication::await_defaults), and each batch stores how far the work has come.
+//! [wait](crate::session::binlog::await_defaults), and each batch stores how far the work has come.
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::defaults;
@@ -19,7 +19,7 @@ use crate::catalog::stored::progress_key;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::session::replication::lacks_defaults;
+use crate::session::binlog::lacks_defaults;
 use crate::util::locked;
 use bytes::Bytes;
 use kit::resources::tasks::supervise;
@@ -41,7 +41,7 @@ pub(super) fn owner_lock(table: &Table) -> Vec<u8> {
 
 /// Logs the rows of a marked table, and takes the mark off. The caller holds the owner's lock.
 pub(super) async fn run(session: &mut Session, table: &Table) -> Result<()> {
-    session.overlay = None;
+    session.tables.overlay = None;
     session.refresh().await?;
     let (mut after, mut size, mut attempt) = (None, BATCH_ROWS_FIRST, 1);
     loop {

@@ -63,7 +63,7 @@ pub fn check_name(
 
 fn applies(op: &Operation) -> bool {
     let variables = &op.session.variables;
-    variables.logs_changes && !variables.is_restoring && op.session.replication.origin.is_none()
+    variables.logs_changes && !variables.is_restoring && !op.session.replay.is_replicated()
 }
 
 fn changes(definition: &Definition) -> &[Change] {

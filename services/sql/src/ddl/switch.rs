@@ -89,7 +89,7 @@ pub async fn run(
 
 /// Whether the statement can log the table's rows. The applier leaves that to its source.
 pub fn may_repeat(op: &Operation, table: &Table) -> bool {
-    op.session.variables.logs_changes && op.session.replication.origin.is_none() && !table.temporary
+    op.session.variables.logs_changes && !op.session.replay.is_replicated() && !table.temporary
 }
 
 /// Sets the next id, but not below those that are in use.
@@ -100,7 +100,7 @@ pub async fn set_next_id(op: &mut Operation<'_>, table: &Arc<Table>, next: u64) 
     let [column, database, name] =
         [&column.name, &table.name.database, &table.name.name].map(|name| quote_name(name));
     let query = format!("SELECT {column} FROM {database}.{name} ORDER BY {column} DESC LIMIT 1");
-    op.session.overlay = Some(Arc::clone(table));
+    op.session.tables.overlay = Some(Arc::clone(table));
     let plan = sql_query::parse(query.as_bytes(), op.cx.mode)?.plan(op.session, op.cx, &[])?;
     let (txn, mut found) = (op.txn.clone(), Collected::default());
     txn.begin_statement();
@@ -119,10 +119,8 @@ async fn replace(
 ) -> Result<()> {
     let (old_id, new_id) = (old.table.id, new.table.id);
     if old.table.temporary {
-        op.session.discarded.retain(|id| *id != new_id);
-        op.session.discarded.extend((old_id != new_id).then_some(old_id));
-        op.session.temporary.remove(&old.table.name);
-        op.session.temporary.insert(new.table.name.clone(), Arc::new(new));
+        op.session.tables.remove(&old.table.name);
+        op.session.tables.add(new);
         return Ok(());
     }
     if old_id == new_id {
@@ -154,7 +152,7 @@ async fn replace(
     op.cx.mode = mode;
     published?;
     if old_id != new_id {
-        op.session.discarded.retain(|id| *id != new_id);
+        op.session.tables.keep(new_id);
         scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
     }
     // The statement has succeeded, and another session logs the rows if this one cannot.

@@ -106,11 +106,10 @@ fn column_names(op: &mut Operation, statement: &CreateView) -> Result<Vec<String
     if query.parameter_count() > 0 {
         return Err(Error::new(1351, "View's SELECT contains a variable or parameter"));
     }
-    op.session.planning.topics.clear();
-    let plan = query.plan(op.session, op.cx, &[]);
+    let (plan, asked) = op.session.plan(&query, op.cx, &[]);
     let is_stored = |it: &(Arc<sql_query::schema::Table>, bool)| it.0.kind == Default::default();
     let has_offsets = plan.as_ref().is_ok_and(|plan| !plan.tables().iter().all(is_stored));
-    if has_offsets || !op.session.planning.topics.is_empty() {
+    if has_offsets || !asked.topics.is_empty() {
         return Err(Error::unsupported("views of topics and of their offsets"));
     }
     let plan = plan?;

@@ -33,7 +33,7 @@ pub async fn run(
         Statement::Query(query) if session.variables.logs_statements && query.changes_rows() => {
             Box::pin(binlog::statements::prepare(session, query, text)).await?;
             let result = Box::pin(query::run_unprepared(session, cx, query, sink)).await;
-            session.replication.statement = None;
+            session.binlog.statement = None;
             result
         }
         Statement::Query(query) => query::run_unprepared(session, cx, query, sink).await,
@@ -166,7 +166,7 @@ fn run_rare<'a>(
             Statement::Prepare { name, text } => prepare(session, cx, name, text).await?,
             Statement::Deallocate(name) => {
                 let unknown = || Prepared::unknown(name, "DEALLOCATE PREPARE");
-                session.prepared.remove(name).ok_or_else(unknown)?;
+                session.plans.prepared.remove(name).ok_or_else(unknown)?;
             }
         }
         Ok(Done::Ok(Outcome::default()))
@@ -174,13 +174,13 @@ fn run_rare<'a>(
 }
 
 async fn prepare(session: &mut Session, cx: &mut Context, name: &str, source: &[u8]) -> Result<()> {
-    session.prepared.remove(name);
-    if session.prepared.len() >= PREPARED_MAX {
+    session.plans.prepared.remove(name);
+    if session.plans.prepared.len() >= PREPARED_MAX {
         return Err(Prepared::too_many());
     }
     let text = query::evaluate(session, cx, source).await?.0.to_bytes(cx);
     let (prepared, _) = prepared::prepare(session, &text).await?;
-    session.prepared.insert(name.to_owned(), prepared);
+    session.plans.prepared.insert(name.to_owned(), prepared);
     Ok(())
 }
 
@@ -194,7 +194,7 @@ async fn execute(
     let value =
         |name: &String| session.user_variables.get(name).map_or(Value::Null, |it| it.0.clone());
     let values: Vec<Value> = variables.iter().map(value).collect();
-    let prepared = session.prepared.remove(name);
+    let prepared = session.plans.prepared.remove(name);
     let mut prepared = prepared.ok_or_else(|| Prepared::unknown(name, "EXECUTE"))?;
     super::count(session, &prepared.statement, &prepared.text);
     if !session.programs.is_running() {
@@ -213,7 +213,7 @@ async fn execute(
     };
     session.access.restore_limit(outer_authors);
     // A procedure that it has called may have prepared another statement under this name.
-    session.prepared.entry(name.to_owned()).or_insert(prepared);
+    session.plans.prepared.entry(name.to_owned()).or_insert(prepared);
     result
 }
 

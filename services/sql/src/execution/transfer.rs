@@ -61,7 +61,7 @@ pub async fn run(
 /// A session for the replica's copies of single tables, whose changes are logged with `origin`.
 pub async fn open_target(engine: Arc<Engine>, origin: Vec<u8>) -> Result<Box<dyn Target>> {
     let mut session = Session::for_replication(engine).await?;
-    (session.replication.copies_rows, session.replication.origin) = (true, Some(origin));
+    (session.replay.copies_rows, session.replay.origin) = (true, Some(origin));
     Ok(Box::new(Worker { process: Arc::clone(&session.process), session }))
 }
 
@@ -70,7 +70,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
     let replica = &*engine.replication.replica;
     let worker =
         &mut Worker { session: Session::for_replication(Arc::clone(&engine)).await?, process };
-    worker.session.replication.copies_rows = true;
+    worker.session.replay.copies_rows = true;
     worker.session.access.limit_to(&session.access.authors());
     Ok(match transfer {
         Transfer::Check => {
@@ -135,7 +135,7 @@ impl Target for Worker {
         truncations: usize,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (origin, session) = (self.session.replication.origin.clone(), &mut self.session);
+            let (origin, session) = (self.session.replay.origin.clone(), &mut self.session);
             if origin.is_some() {
                 run_with(session, b"BEGIN", &[]).await?;
             }
@@ -145,10 +145,10 @@ impl Target for Worker {
             for column in &mut table.columns {
                 has_stored |= column.generated.take_if(|it| it.stored).is_some();
             }
-            session.overlay = has_stored.then(|| Arc::new(table));
-            session.replication.fills_table = true;
+            session.tables.overlay = has_stored.then(|| Arc::new(table));
+            session.tables.is_filling = true;
             let result = run_with(session, statement, parameters).await;
-            (session.overlay, session.replication.fills_table) = (None, false);
+            (session.tables.overlay, session.tables.is_filling) = (None, false);
             result?;
             let version = |it: &Table| (it.id, it.next_column_id, it.next_index_id);
             if has_stored && version(&session.catalog.base_table(name)?.table) != version(&defined)
@@ -231,9 +231,9 @@ impl Target for Worker {
         database_collation: Option<Collation>,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.session.replication.database_collation = database_collation;
+            self.session.replay.database_collation = database_collation;
             let result = self.execute(definition).await;
-            self.session.replication.database_collation = None;
+            self.session.replay.database_collation = None;
             result
         })
     }

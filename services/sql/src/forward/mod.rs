@@ -44,9 +44,8 @@ pub async fn run(
                 return Ok(None);
             }
             session.refresh().await?;
-            session.planning = Default::default();
-            let plan = query.plan(session, cx, values)?;
-            let checked = std::mem::take(&mut session.planning.privileges);
+            let (plan, asked) = session.plan(query, cx, values);
+            let (plan, checked) = (plan?, asked.privileges);
             crate::planned::check_explain(session, query, &checked)?;
             // The statement is planned again, here or there.
             cx.take_warnings();

@@ -26,7 +26,7 @@ pub async fn rows(session: &mut Session) -> Result<Vec<Row>> {
 /// Whether a statement names this table.
 pub fn is_named(session: &Session, name: &Name) -> bool {
     session.resolve(name).is_ok_and(|name| name == own_name())
-        && !session.temporary.contains_key(&own_name())
+        && !session.tables.is_temporary(&own_name())
         && monitoring_table(&session.catalog, &own_name()).is_some()
 }
 

@@ -25,7 +25,7 @@ impl Destination {
         cx: &Context,
     ) -> Result<Destination> {
         let names = match session.catalog.objects.get(name) {
-            Some(Object::View(stored)) if !session.temporary.contains_key(name) => {
+            Some(Object::View(stored)) if !session.tables.is_temporary(name) => {
                 stored.view.columns.clone()
             }
             _ => {

@@ -67,7 +67,7 @@ impl Load {
             return Err(Load::disabled());
         }
         let name = session.resolve(&load.table)?;
-        if !session.temporary.contains_key(&name) {
+        if !session.tables.is_temporary(&name) {
             session.access.require(&access::INSERT, &name)?;
             if load.replace {
                 session.access.require(&access::DELETE, &name)?;

@@ -5,8 +5,8 @@
 //! mysqldump writes an ANALYZE statement for each one that it finds.
 
 use crate::access;
+use crate::catalog::StoredTable;
 use crate::catalog::stored::Histogram;
-use crate::catalog::{Edit, StoredTable};
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
 use crate::session::Session;
@@ -15,7 +15,6 @@ use crate::syntax::cursor::Name;
 use serde_json::json;
 use sql_query::schema::{Column, ColumnId, Table, TableName};
 use sql_query::statistics::{Effort, Frequencies};
-use sql_store::Isolation;
 use sql_types::{Context, DateTime, Function, Kind, Result, Type, Value};
 
 /// The histograms of one table, which every node keeps in memory, are not longer than this.
@@ -185,8 +184,7 @@ async fn apply(
 }
 
 async fn remove(session: &mut Session, name: &TableName, columns: &[String]) -> Result<Lines> {
-    let txn = session.store.begin(Isolation::ReadCommitted);
-    let mut edit = Edit::begin(&session.engine.store, &session.engine.catalog, &txn).await?;
+    let mut edit = session.edit_catalog().await?;
     let (mut stored, mut lines) =
         (StoredTable::clone(edit.catalog().base_table(name)?), Vec::new());
     replace(&mut stored, Vec::new());

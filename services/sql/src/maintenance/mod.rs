@@ -5,8 +5,8 @@
 mod histograms;
 
 use crate::access;
+use crate::catalog::StoredTable;
 use crate::catalog::stored::Histogram;
-use crate::catalog::{Edit, StoredTable};
 use crate::listing::Listing;
 use crate::results::{Done, ResultSink};
 use crate::session::Session;
@@ -122,8 +122,7 @@ pub async fn sample(
 /// Statistics change no result, so they need no metadata lock. They are dropped if the table's rows
 /// have been replaced meanwhile.
 pub async fn store(session: &mut Session, all: Vec<Sampled>) -> Result<()> {
-    let txn = session.store.begin(Isolation::ReadCommitted);
-    let mut edit = Edit::begin(&session.engine.store, &session.engine.catalog, &txn).await?;
+    let mut edit = session.edit_catalog().await?;
     for Sampled { old, statistics, histograms: made } in all {
         let is_same = |it: &&Arc<StoredTable>| it.table.id == old.table.id;
         let Some(stored) = edit.catalog().table(&old.table.name).filter(is_same) else { continue };
@@ -143,7 +142,7 @@ async fn examine(
     name: &TableName,
     maintenance: &Maintenance,
 ) -> Result<Vec<String>> {
-    if *maintenance == Maintenance::Analyze && !session.temporary.contains_key(name) {
+    if *maintenance == Maintenance::Analyze && !session.tables.is_temporary(name) {
         let sampled = sample(session, cx, name, Effort::Requested, &[]).await?;
         return store(session, vec![sampled]).await.map(|()| Vec::new());
     }

@@ -8,7 +8,6 @@ use crate::catalog::metadata_lock;
 use crate::engine::Engine;
 use crate::results::Collected;
 use crate::session::Session;
-use crate::session::replication::check_local_times;
 use crate::statements::replication::set_read_only;
 use crate::syntax::change::{Change, IndexKind, Requirement};
 use crate::syntax::cursor::{Cursor, Name};
@@ -55,14 +54,15 @@ struct Applier {
     finders: BTreeMap<TableId, RowFinder>,
     /// The last SET that the session has run.
     settings: String,
+    virtuals: virtuals::Seen,
 }
 
 pub fn open(engine: Arc<Engine>) -> BoxFuture<'static, Result<Box<dyn replica::Session>>> {
     Box::pin(async move {
         let mut session = Session::for_replication(engine).await?;
-        session.replication.copies_rows = true;
-        let (writers, writers_version, finders, settings) = Default::default();
-        let applier = Applier { session, writers, writers_version, finders, settings };
+        session.replay.copies_rows = true;
+        let (writers, writers_version, finders, settings, virtuals) = Default::default();
+        let applier = Applier { session, writers, writers_version, finders, settings, virtuals };
         Ok(Box::new(applier) as Box<dyn replica::Session>)
     })
 }
@@ -131,12 +131,12 @@ impl replica::Session for Applier {
                 cascades::check_types(&self.session.catalog, &changes.table)?;
             }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
-            session.replication.applies_cluster = changes.is_from_cluster;
+            session.replay.applies_cluster = changes.is_from_cluster;
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
                 cascades::check_parent(&session.catalog, &changes.table)?;
             }
-            virtuals::warn(session, changes.is_mariadb, &changes.table)?;
+            virtuals::warn(&mut self.virtuals, changes.is_mariadb, &changes.table)?;
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
             let empty = match changes.may_be_buffered && !is_update {
                 true => EmptyTable::find(session, txn, &changes.table).await?,
@@ -182,10 +182,9 @@ impl replica::Session for Applier {
     fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let text = decode(query);
-            self.session.replication.origin = Some(claim.origin());
-            self.session.replication.claim = Some((claim, false));
+            self.session.replay.set_claim(Some(claim));
             let result = self.change_definition(query, &text).await;
-            (self.session.replication.claim, self.session.replication.origin) = (None, None);
+            self.session.replay.set_claim(None);
             result.map_err(|error| within(&text, error))
         })
     }
@@ -208,7 +207,7 @@ impl replica::Session for Applier {
     }
 
     fn set_copied(&mut self, tables: BTreeSet<TableName>) {
-        self.session.replication.copied = tables;
+        self.session.replay.copied = tables;
         self.writers.clear();
     }
 
@@ -266,7 +265,7 @@ impl Applier {
     fn writer(&mut self, changes: &Changes, cx: &Context) -> Result<Arc<TableWriter>> {
         // The source has checked the rows, and a table that is copied may lack their parents.
         let checks_keys = changes.foreign_key_checks
-            && (self.session.replication.copied.is_empty() || self.runs_cascade(changes));
+            && (self.session.replay.copied.is_empty() || self.runs_cascade(changes));
         let Applier { session, writers, writers_version, .. } = self;
         session.variables.settings.foreign_key_checks = checks_keys;
         if std::mem::replace(writers_version, session.catalog.version) != session.catalog.version {
@@ -316,7 +315,7 @@ impl Applier {
         session.variables.settings.foreign_key_checks = query.foreign_key_checks;
         session.variables.settings.refuses_ambiguous_updates = true;
         session.variables.settings.stores_positive_zero = query.is_mariadb;
-        session.replication.is_in_system_zone = query.settings.contains(&Setting::SystemZone);
+        session.replay.is_in_system_zone = query.settings.contains(&Setting::SystemZone);
         session.database.clone_from(&query.database);
         let mut cx = session.new_context();
         cx.now_micros = query.now_micros;
@@ -341,10 +340,9 @@ impl Applier {
         cx.replicates = Some(server_of(&statement.query));
         let parsed = sql_query::parse(text, cx.mode).map_err(determinism::advise)?;
         self.adopt_values(statement);
-        self.session.planning = Default::default();
         self.session.catch_up(txn.catalog_version()).await?;
         let plan = loop {
-            let plan = parsed.plan(&mut self.session, &cx, &[]).map_err(determinism::advise)?;
+            let plan = self.session.plan(&parsed, &cx, &[]).0.map_err(determinism::advise)?;
             let names = Vec::from_iter(plan.tables().iter().map(|(table, _)| &table.name));
             if !self.lock_definitions(txn, names).await? {
                 break plan;
@@ -376,7 +374,7 @@ impl Applier {
         if let Some(table) = empty {
             table.confirm(&mut self.session, txn).await?;
         }
-        check_local_times(&self.session, &cx)?;
+        self.session.replay.check_local_times(&cx)?;
         determinism::check_outcome(shape, statement.insert_id, &outcome, &cx)
     }
 
@@ -457,8 +455,9 @@ impl Applier {
         }
         engines::add_default(query, &mut definition);
         let result = async {
-            safe_changes::check(&mut self.session, query, &definition, &tokens).await?;
-            check_local_times(&self.session, &cx)?;
+            safe_changes::check(&mut self.session, &mut self.virtuals, query, &definition, &tokens)
+                .await?;
+            self.session.replay.check_local_times(&cx)?;
             ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
         };
         match (Box::pin(result).await, &definition) {

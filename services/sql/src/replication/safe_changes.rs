@@ -5,7 +5,7 @@
 
 use super::definitions::{changes, columns};
 use super::determinism::{is_word, varying_part};
-use super::{collations, engines, renames, settings};
+use super::{collations, engines, renames, settings, virtuals};
 use crate::binlog::generated;
 use crate::catalog::StoredTable;
 use crate::ddl::{alter, conversion, dates, instants, numbering, repeat};
@@ -30,6 +30,7 @@ const NOW: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIME", "LOCALTIMESTAMP
 
 pub async fn check(
     session: &mut Session,
+    seen: &mut virtuals::Seen,
     query: &Query,
     definition: &Definition,
     tokens: &[TokenWithSpan],
@@ -43,7 +44,7 @@ pub async fn check(
     match definition {
         Definition::CreateTable(table) => {
             let like = table.like.as_ref().map(|it| session.resolve(it)).transpose()?;
-            let is_outdated = like.is_some_and(|it| session.replication.copied.contains(&it));
+            let is_outdated = like.is_some_and(|it| session.replay.copied.contains(&it));
             require((is_outdated || table.query.is_some()).then(|| "another table".into()))?;
             let has_other_engine = names_other_engine(&table.changes) == Some(true);
             engines::check_keys(has_other_engine && !is_from_cluster, &table.changes)
@@ -57,7 +58,7 @@ pub async fn check(
                 check_definition(session, query, (&old, &new), changes).await?;
                 other_rows(query, &old, &new.table, changes)
             };
-            super::virtuals::warn(session, query.is_mariadb, &new.table)?;
+            virtuals::warn(seen, query.is_mariadb, &new.table)?;
             require_unless_empty(session, &old.table, reason).await
         }
         Definition::RenameTables(pairs) if query.is_mariadb && pairs.len() > 1 => {
@@ -169,7 +170,7 @@ fn invented_values(session: &Session, query: &Query, old: &Table, new: &Table) -
     };
     // The rows that follow such a statement show whether a saved binlog has got the same ids.
     let may_differ = match query.text.ends_with(repeat::ROWS_FOLLOW) {
-        true => !session.replication.replays_saved(),
+        true => !session.replay.replays_saved(),
         false => !numbering::has_certain_order(old),
     };
     let numbers = numbering::column(old, new).filter(|_| may_differ);

@@ -2,17 +2,20 @@
 
 use crate::binlog::known;
 use crate::schema::columns::is_hidden;
-use crate::session::Session;
 use replication::replica::warn_of_virtual_column;
-use sql_query::schema::Table;
+use sql_query::schema::{ColumnId, Table, TableId};
 use sql_types::Result;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A session warns of each column once.
-pub fn warn(session: &mut Session, is_mariadb: bool, table: &Arc<Table>) -> Result<()> {
+/// The virtual columns that an applier has looked at, with their expressions.
+pub type Seen = BTreeSet<(TableId, ColumnId, Option<String>)>;
+
+/// It warns of each column once.
+pub fn warn(seen: &mut Seen, is_mariadb: bool, table: &Arc<Table>) -> Result<()> {
     for column in table.columns.iter().filter(|it| it.is_virtual() && !is_hidden(it)) {
         let expression = column.generated.as_ref().map(|it| it.expression.clone());
-        if !session.replication.judged_virtuals.insert((table.id, column.id, expression)) {
+        if !seen.insert((table.id, column.id, expression)) {
             continue;
         }
         let cx = &crate::binlog::doubts::binding_context();

@@ -4,10 +4,8 @@
 //! The marks lie among the global variables, under names that no variable can have.
 
 use super::Session;
-use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};
 use sql_query::schema::TableName;
-use sql_store::Isolation;
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 
@@ -16,12 +14,11 @@ const PREFIX: &str = "importing ";
 /// Marks these databases, and no others.
 pub async fn mark(session: &mut Session, databases: &BTreeSet<String>) -> Result<()> {
     let wanted = BTreeSet::from_iter(databases.iter().map(|it| format!("{PREFIX}{it}")));
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
-    let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    let mut edit = session.edit_catalog().await?;
     let names = edit.catalog().globals.keys().filter(|it| it.starts_with(PREFIX));
     let marked = BTreeSet::from_iter(names.cloned());
     if marked == wanted {
-        txn.rollback().await;
+        edit.transaction().rollback().await;
         return Ok(());
     }
     for name in marked.difference(&wanted) {

@@ -8,33 +8,35 @@
 //! | `transactions`, `xa` | the open transaction with its savepoints, and its XA branch |
 //! | `locks` | the locks of LOCK TABLES and GET_LOCK |
 //! | `lock_order` | the order in which a statement locks several tables |
-//! | `prepared` | prepared statements and their plans |
+//! | `tables` | temporary tables, and others that only the session sees |
+//! | `plans` | prepared statements, and what their plans depend on |
 //! | `programs` | the stored programs that run, with their variables |
-//! | `replication` | what the session records for the binlog |
+//! | `binlog` | what the session keeps for recording its changes |
+//! | `replay` | where the changes come from that it repeats for a replica or an import |
 //! | `work` | what is counted for the digests and for the analyzer |
 //! | `importing` | the marks that keep clients from changing an unfinished import |
 //! | `source_link` | the connection over which a replica forwards writes |
 
+pub mod binlog;
 pub mod importing;
 pub mod lock_order;
 pub mod locks;
 pub mod memory;
-mod prepared;
+mod plans;
 pub mod programs;
-pub mod replication;
+mod replay;
 pub mod source_link;
+mod tables;
 pub mod transactions;
 pub mod work;
 pub mod xa;
 
-pub use self::replication::ReplicationVariables;
 pub use locks::WRITERS_LOCK;
-pub use prepared::{CachedPlan, PREPARED_MAX, Prepared};
+pub use plans::{CachedPlan, Dependencies, PREPARED_MAX, Prepared};
 pub use transactions::Scope;
 
-use self::replication::ReplicationState;
 use crate::access::{self, Access, INFORMATION_SCHEMA};
-use crate::catalog::{Catalog, StoredTable};
+use crate::catalog::{Catalog, Edit, StoredTable};
 use crate::commands::{Commands, Counted, Counter};
 use crate::digests::{Counts, Execution};
 use crate::engine::Engine;
@@ -47,10 +49,9 @@ use crate::syntax::cursor::Name;
 use crate::variables::Variables;
 use kit::Caller;
 use kit::resources::Client;
-use sql_query::Privilege;
-use sql_query::schema::{Table, TableId, TableName};
+use sql_query::schema::TableName;
+use sql_query::{Plan, Statement};
 use sql_types::{Context, Error, Result, Value};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
@@ -71,31 +72,11 @@ pub struct Session {
     pub diagnostics: Diagnostics,
     pub commands: Commands,
     pub work: work::Work,
-    pub temporary: BTreeMap<TableName, Arc<StoredTable>>,
-    /// Scratch tables whose data is removed when no transaction is open.
-    pub discarded: Vec<TableId>,
-    /// A table that the running DDL statement is making. It hides any other of its name.
-    pub overlay: Option<Arc<Table>>,
-    /// The result of a SHOW statement while its WHERE clause is applied.
-    pub listing: Option<(Arc<Table>, Vec<Vec<Value>>)>,
-    /// Changes whenever something of the session changes that plans depend on.
-    pub plan_epoch: u64,
-    pub replication: ReplicationState,
-    pub planning: Planning,
+    pub tables: tables::LocalTables,
+    pub plans: plans::Plans,
     pub programs: programs::Running,
-    /// The statements of PREPARE, by name.
-    pub prepared: BTreeMap<String, Prepared>,
-}
-
-/// What the planner has asked the session for.
-#[derive(Default)]
-pub struct Planning {
-    /// Each with the definer of the view that needs it, if there is one.
-    pub privileges: Vec<(Privilege, TableName, Option<String>)>,
-    pub read_catalog: bool,
-    pub read_variables: bool,
-    /// The topics, each with the kind of the table that it has got.
-    pub topics: Vec<(String, Option<sql_query::schema::TableKind>)>,
+    pub binlog: binlog::BinlogState,
+    pub replay: replay::Replay,
 }
 
 impl Session {
@@ -132,15 +113,11 @@ impl Session {
             diagnostics: Diagnostics::default(),
             commands: Commands::default(),
             work: work::Work::default(),
-            temporary: BTreeMap::new(),
-            discarded: Vec::new(),
-            overlay: None,
-            listing: None,
-            plan_epoch: 0,
-            replication: ReplicationState::default(),
-            planning: Planning::default(),
+            tables: Default::default(),
+            plans: Default::default(),
             programs: programs::Running::default(),
-            prepared: BTreeMap::new(),
+            binlog: Default::default(),
+            replay: Default::default(),
         })
     }
 
@@ -251,9 +228,10 @@ impl Session {
         if result.is_err_and(Error::is_deadlock) {
             Box::pin(self.abort()).await;
         }
-        if !self.discarded.is_empty() && self.transactions.open().is_none() {
+        let discarded = self.transactions.open().is_none().then(|| self.tables.take_discarded());
+        if let Some(tables) = discarded.filter(|it| !it.is_empty()) {
             // If this fails, the data is removed when the node has restarted.
-            let _ = self.engine.scratch.discard(&std::mem::take(&mut self.discarded)).await;
+            let _ = self.engine.scratch.discard(&tables).await;
         }
     }
 
@@ -278,6 +256,23 @@ impl Session {
     /// The context of a statement that begins now.
     pub fn new_context(&self) -> Context {
         self.variables.context(self.engine.store.database().random())
+    }
+
+    /// Plans a statement with the session's catalog, and says what the result depends on.
+    pub fn plan(
+        &mut self,
+        it: &Statement,
+        cx: &Context,
+        values: &[Value],
+    ) -> (Result<Plan>, Dependencies) {
+        self.plans.asked = Dependencies::default();
+        (it.plan(self, cx, values), std::mem::take(&mut self.plans.asked))
+    }
+
+    /// Begins an edit of the catalog in a transaction of its own.
+    pub async fn edit_catalog(&self) -> Result<Edit> {
+        let txn = self.store.begin(sql_store::Isolation::ReadCommitted);
+        Edit::begin(&self.engine.store, &self.engine.catalog, &txn).await
     }
 
     /// Brings the catalog up to date.
@@ -306,15 +301,14 @@ impl Session {
         }
         self.process.begin(None, Some(&name));
         self.variables.forget_database_collation();
-        (self.database, self.plan_epoch) = (Some(name), self.plan_epoch + 1);
+        self.database = Some(name);
+        self.plans.invalidate();
         Ok(())
     }
 
     /// Whether it repeats what was defined elsewhere, for a restore, an import or a replica.
     pub fn repeats_definitions(&self) -> bool {
-        self.variables.is_restoring
-            || self.replication.origin.is_some()
-            || self.access.caller().is_none()
+        self.variables.is_restoring || self.replay.is_replicated() || self.access.caller().is_none()
     }
 
     /// Whether the user has a privilege on anything in a database.
@@ -343,7 +337,7 @@ impl Session {
 
     /// A temporary or stored table.
     pub fn base_table(&self, name: &TableName) -> Result<Arc<StoredTable>> {
-        self.temporary.get(name).map_or_else(|| self.catalog.base_table(name), Ok).cloned()
+        self.tables.temporary(name).map_or_else(|| self.catalog.base_table(name), Ok).cloned()
     }
 
     /// Fails if the server or the session is read-only.
@@ -397,8 +391,7 @@ impl Drop for Session {
     fn drop(&mut self) {
         self.engine.processes.remove(&self.process);
         self.engine.statistics.sessions.set(self.engine.processes.count() as u64);
-        let mut tables = std::mem::take(&mut self.discarded);
-        tables.extend(self.temporary.values().map(|stored| stored.table.id));
+        let tables = std::mem::take(&mut self.tables).into_ids();
         if !tables.is_empty() {
             let engine = Arc::clone(&self.engine);
             let discard = async move { engine.scratch.discard(&tables).await };

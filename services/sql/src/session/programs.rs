@@ -234,7 +234,7 @@ impl OuterStatement {
             } else if RESTORED.contains(&name) {
                 session.variables.set(name, before);
                 session.variables.parse().expect("the values were valid before");
-                session.plan_epoch += 1;
+                session.plans.invalidate();
             } else {
                 session.programs.changed.insert(name);
                 if session.transactions.nested.is_some() {
@@ -251,7 +251,7 @@ impl Drop for Entered<'_> {
         let program = session.programs.stack.pop();
         // The program has changed its own settings, and may have made plans with them.
         if Some(session.variables.adopt(outer.dialect)) != program.as_ref().map(dialect) {
-            session.plan_epoch += 1;
+            session.plans.invalidate();
         }
         session.programs.frame = outer.frame.take();
         session.programs.tables_in_use.truncate(outer.tables_in_use);

@@ -433,8 +433,7 @@ pub fn read_only_error() -> Error {
 /// As in MySQL, most of these statements first end the transaction, and then the session's mode
 /// counts. Those that leave the transaction open have its mode.
 pub async fn check_access_mode(session: &mut Session, statement: &Statement) -> Result<()> {
-    let is_stored =
-        |name| session.resolve(name).is_ok_and(|it| !session.temporary.contains_key(&it));
+    let is_stored = |name| session.resolve(name).is_ok_and(|it| !session.tables.is_temporary(&it));
     let (commits, writes) = match statement {
         Statement::Definition(Definition::CreateTable(table)) => (!table.temporary, true),
         Statement::Definition(Definition::DropTables { temporary, .. }) => (!temporary, true),

@@ -17,7 +17,7 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
     let mut tables = BTreeMap::new();
     for (name, writes) in wanted {
         let name = session.resolve(name)?;
-        if !session.temporary.contains_key(&name) {
+        if !session.tables.is_temporary(&name) {
             session.access.require_in_database(&access::LOCK, &name)?;
             session.access.require_if_strict(&access::SELECT, &name)?;
             for name in with_base_tables(session, name).await? {
@@ -43,7 +43,7 @@ async fn add_tables_of_triggers(
     let mut pending = Vec::from_iter(tables.iter().filter(|it| *it.1).map(|it| it.0.clone()));
     while let Some(table) = pending.pop() {
         for (used, writes) in trigger_tables::find(&session.catalog, &table)? {
-            if session.temporary.contains_key(&used) {
+            if session.tables.is_temporary(&used) {
                 continue;
             }
             for name in with_base_tables(session, used).await? {

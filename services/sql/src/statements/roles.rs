@@ -134,7 +134,7 @@ pub fn activate(session: &mut Session, cx: &Context, roles: &Roles) -> Result<()
         None => BTreeSet::new(),
     };
     session.access.set_roles(chosen);
-    session.plan_epoch += 1;
+    session.plans.invalidate();
     Ok(())
 }
 

@@ -23,7 +23,7 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
     session.transactions.begin_parts();
     let values = compute(session, cx, all).await;
     let Values { users, system } = session.transactions.end_parts(values).await?;
-    session.plan_epoch += 1;
+    session.plans.invalidate();
     session.user_variables.extend(users);
     apply(session, system).await
 }

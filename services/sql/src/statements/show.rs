@@ -55,9 +55,9 @@ pub async fn run(
         Some(Filter::Where(condition)) => {
             let start = format!("SELECT * FROM {INFORMATION_SCHEMA}.{LISTING} WHERE ");
             let statement = sql_query::parse(&[start.as_bytes(), condition].concat(), cx.mode)?;
-            session.listing = Some((listing.table, listing.rows));
+            session.tables.listing = Some((listing.table, listing.rows));
             let result = query::run_once(session, cx, &statement, sink).await;
-            session.listing = None;
+            session.tables.listing = None;
             return result;
         }
     }
@@ -185,7 +185,7 @@ fn database(session: &Session, name: Option<&str>) -> Result<String> {
 /// A table or view that the user may see.
 async fn object(session: &Session, name: &Name) -> Result<Object> {
     let name = session.resolve(name)?;
-    if let Some(temporary) = session.temporary.get(&name) {
+    if let Some(temporary) = session.tables.temporary(&name) {
         return Ok(Object::Table(Arc::clone(temporary)));
     }
     if system_tables::has_topic_tables(&session.catalog, &name.database) {

@@ -67,8 +67,7 @@ pub async fn open_session(
     }
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
-    session.replication.feeds_mysql = matches!(&login.program[..], b"mysqld" | b"mysqlbinlog");
-    session.replication.is_mysql_server = login.program == "mysqld";
+    session.binlog.client_program = login.program.clone();
     let collation = client_collation(login.collation_id)?;
     let is_storable = engine.context.cluster_version() >= ClusterVersion::V0_3;
     session.variables.set_names(if is_storable { collation } else { known_to_0_2(collation) });

@@ -194,7 +194,8 @@ impl Column {
             format!("CAST({name} AS DOUBLE)")
         } else if self.has_empty_label() && self.charset == "utf8mb4" {
             // A label of invalid bytes only looks empty. Its text fits no label here.
-            let is_valid = format!("HEX(CONVERT(CAST({name} AS BINARY) USING utf8mb4)) = HEX({name})");
+            let is_valid =
+                format!("HEX(CONVERT(CAST({name} AS BINARY) USING utf8mb4)) = HEX({name})");
             format!("IF({is_valid}, CAST({name} AS UNSIGNED), {name})")
         } else if self.has_empty_label() {
             format!("CAST({name} AS UNSIGNED)")

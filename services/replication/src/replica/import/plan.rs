@@ -148,7 +148,12 @@ impl Item {
 
     /// Completes what SHOW CREATE has answered, and takes it as the definition. `former` are the
     /// columns that the table has here.
-    pub async fn read(&mut self, connection: &mut Connection, mut text: String, former: &[Column]) -> Result<()> {
+    pub async fn read(
+        &mut self,
+        connection: &mut Connection,
+        mut text: String,
+        former: &[Column],
+    ) -> Result<()> {
         let name = &self.object.name;
         if !self.object.is_view {
             self.columns = columns::list(connection, name).await?;

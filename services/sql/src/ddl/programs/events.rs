@@ -151,7 +151,7 @@ fn apply(op: &Operation, program: &mut StoredProgram, clauses: &EventClauses) ->
     event.is_preserved = clauses.is_preserved.unwrap_or(event.is_preserved);
     event.status = clauses.status.unwrap_or(event.status);
     // The node's own sessions apply a source's binlog, or import from it.
-    if op.session.replication.copies_rows {
+    if op.session.replay.copies_rows {
         if event.status == Status::Enabled && !op.session.engine.events.are_frozen {
             event.status = Status::ReplicaSideDisabled;
         }

@@ -59,7 +59,7 @@ fn remove(edit: &mut Edit, program: &StoredProgram) -> Result<()> {
 }
 
 fn is_replicated(op: &Operation) -> bool {
-    op.session.replication.origin.is_some()
+    op.session.replay.is_replicated()
 }
 
 /// A new program with the settings of the session.
@@ -92,7 +92,7 @@ fn define(
 /// The default collation of a new program's variables.
 fn database_collation(op: &Operation, edit: &Edit, name: &TableName) -> Result<Collation> {
     let current = edit.catalog().collation_of(&name.database)?;
-    Ok(op.session.replication.database_collation.unwrap_or(current))
+    Ok(op.session.replay.database_collation.unwrap_or(current))
 }
 
 /// Only an administrator may name another user.

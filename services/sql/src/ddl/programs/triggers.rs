@@ -23,7 +23,7 @@ pub async fn create(
     let table = TableName { database, name: spec.table.name.clone() };
     if table.database != name.database {
         return Err(wrong_schema());
-    } else if op.session.temporary.contains_key(&table) {
+    } else if op.session.tables.is_temporary(&table) {
         let message = format!("Trigger's '{}' is view or temporary table", table.name);
         return Err(Error::new(1361, message));
     }

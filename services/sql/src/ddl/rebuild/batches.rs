@@ -69,7 +69,7 @@ enum Source {
 impl<'a> Worker<'a> {
     pub fn new(op: &mut Operation, old: &'a Arc<Table>, rebuild: &'a Rebuild) -> Result<Self> {
         let new = &rebuild.alteration.new.table;
-        op.session.overlay = Some(Arc::clone(new));
+        op.session.tables.overlay = Some(Arc::clone(new));
         let copier = match rebuild.rows {
             RowWork::Check => None,
             RowWork::Copy => Some(Copier::AsTheyAre(unrelated_writer(op, Table::clone(new))?)),

@@ -63,7 +63,7 @@ pub async fn start(
     let statement = StoredStatement {
         text: op.text.to_vec(),
         database: op.session.database.clone(),
-        is_replicated: op.session.replication.origin.is_some(),
+        is_replicated: op.session.replay.is_replicated(),
         logs_changes: op.session.variables.logs_changes,
         foreign_key_checks: op.session.variables.settings.foreign_key_checks,
         mode: op.cx.mode.0,

@@ -40,7 +40,7 @@ impl sql_query::Programs for Session {
 
     fn triggers(&self, table: &Table) -> Vec<Trigger> {
         // An import copies the rows that the source's triggers have made.
-        if table.temporary || self.replication.fills_table {
+        if table.temporary || self.tables.is_filling {
             return Vec::new();
         }
         let describe = |program: &Arc<StoredProgram>| {
@@ -131,7 +131,7 @@ impl sql_query::Programs for Session {
 fn definition(session: &Session, program: &Program) -> Result<Arc<StoredProgram>> {
     let program = Arc::clone(program).downcast::<StoredProgram>();
     let program = program.map_err(|_| Error::internal("a plan has an unknown kind of program"))?;
-    if session.replication.copies_rows {
+    if session.replay.copies_rows {
         let (kind, name) = (program.kind().name().to_lowercase(), &program.name.name);
         return Err(Error::unsupported(format!(
             "statement events that run the {kind} {name}; set binlog_format=ROW on the source"

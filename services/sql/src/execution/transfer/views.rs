@@ -7,7 +7,7 @@
 use super::Worker;
 use crate::binlog::repeatable;
 use crate::catalog::Object;
-use crate::session::Session;
+use crate::session::{Dependencies, Session};
 use crate::syntax::definition::Definition;
 use crate::syntax::varying::varying_part;
 use crate::syntax::{self, Statement};
@@ -134,12 +134,13 @@ fn inspect(session: &mut Session, query: &str) -> Result<Effect> {
     let cx = session.new_context();
     let (statement, tokens) =
         (sql_query::parse(query.as_bytes(), cx.mode)?, tokenize(query.as_bytes(), cx.mode)?);
-    let (plan, calls) = (statement.plan(session, &cx, &[])?, statement.calls(session, &cx)?);
+    let (plan, asked) = session.plan(&statement, &cx, &[]);
+    let (plan, calls) = (plan?, statement.calls(session, &cx)?);
     let tables = plan.named_tables().map(|(table, _)| table.name.clone()).collect();
     let joins_rows =
         [Call::GroupConcat, Call::JsonArrayAgg].into_iter().any(|it| plan.has_call(it));
     let dependency = repeatable::ungrouped_column(session, &statement)?
-        .or_else(|| session_part(session, &calls, cx.collation))
+        .or_else(|| session_part(session, &asked, &calls, cx.collation))
         .or_else(|| varying_part(&tokens))
         .or_else(|| repeatable::differing_part(&tokens))
         .or_else(|| repeatable::differing_call(&calls))
@@ -153,10 +154,15 @@ fn inspect(session: &mut Session, query: &str) -> Result<Effect> {
     Ok(Effect { tables, rows, dependency })
 }
 
-/// What the statement that was last planned reads of its session or its server. MySQL also prints
+/// What a statement reads of its session or its server. MySQL also prints
 /// `CAST(… AS CHAR)` with a character set, which here stands for its default collation.
-fn session_part(session: &Session, calls: &[BoundCall], collation: Collation) -> Option<String> {
-    let mut used = session.planning.privileges.iter().filter(|it| it.0 != Privilege::Execute);
+fn session_part(
+    session: &Session,
+    asked: &Dependencies,
+    calls: &[BoundCall],
+    collation: Collation,
+) -> Option<String> {
+    let mut used = asked.privileges.iter().filter(|it| it.0 != Privilege::Execute);
     let casts =
         |it: &BoundCall| it.name == "cast" && it.arguments.iter().skip(1).any(|it| it.ty.is_text());
     Some(String::from(match () {

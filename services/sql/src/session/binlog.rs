@@ -1,62 +1,34 @@
-//! A session's part in replication, as a writer of the binlog or as a replica's applier.
+//! What a session keeps for the module `binlog`, which records its changes.
 
 use super::Session;
 use crate::catalog::Catalog;
-use replication::replica::{Claim, Coordinates};
+use bytes::Bytes;
+use replication::replica::Coordinates;
 use replication::source::Recorder;
 use replication::{GtidSet, Identity};
 use sql_query::TableWriter;
-use sql_query::schema::{ColumnId, Table, TableId, TableName};
-use sql_types::{Collation, Context, Error, Result, SqlMode};
-use std::collections::{BTreeMap, BTreeSet};
+use sql_query::schema::Table;
+use sql_types::{Error, Result, SqlMode};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a writer looks whether the rows have been logged.
 const WRITER_POLL: Duration = Duration::from_millis(50);
 
-/// What a session needs for replication.
 #[derive(Default)]
-pub struct ReplicationState {
+pub struct BinlogState {
     pub recorder: Recorder,
-    /// The text of the running write, if `binlog_format` is `STATEMENT`.
-    pub statement: Option<bytes::Bytes>,
-    /// The shape of that write, or what it depends on that may be different on a replica.
-    pub statement_verdict: Option<sql_query::narrow::Verdict>,
-    /// Set while an import creates a program: the collation that its database had on the source.
-    pub database_collation: Option<Collation>,
-    /// Set while CREATE TABLE ... SELECT inserts its rows.
-    pub fills_table: bool,
-    /// The position that goes with the applier's running statement, and whether it is stored.
-    pub claim: Option<(Claim, bool)>,
-    /// Where the running definition came from, if it is replicated.
-    pub origin: Option<Vec<u8>>,
-    /// Whether the applier's running statement was in the source's system time zone.
-    pub is_in_system_zone: bool,
+    /// The text of the running write, if `binlog_format` is `STATEMENT`, with its shape or with
+    /// what it depends on that may be different on a replica.
+    pub statement: Option<(Bytes, sql_query::narrow::Verdict)>,
     pub variables: ReplicationVariables,
-    /// Whether the session stores values of generated columns that another server has computed.
-    pub copies_rows: bool,
-    /// The tables that the replica is copying again, if the session applies events.
-    pub copied: BTreeSet<TableName>,
-    /// The virtual columns that the applier has looked at, with their expressions.
-    pub judged_virtuals: BTreeSet<(TableId, ColumnId, Option<String>)>,
     /// For the tables whose generated columns were checked last.
     pub generators: Vec<Generator>,
     /// For the tables that were written last.
     pub analyses: Vec<Arc<Analysis>>,
-    /// Whether the client is a MySQL replica, or `mysqlbinlog`.
-    pub feeds_mysql: bool,
-    /// Whether the client is a MySQL server.
-    pub is_mysql_server: bool,
-    /// Whether the applier's last rows came from a cluster.
-    pub applies_cluster: bool,
-}
-
-impl ReplicationState {
-    /// Whether the applier's running statement comes from a binlog that an archive has saved.
-    pub fn replays_saved(&self) -> bool {
-        self.claim.as_ref().is_some_and(|it| it.0.is_saved())
-    }
+    /// The name that the client has given at its login, such as `mysqld`.
+    pub client_program: Bytes,
 }
 
 /// What the expressions of a table's generated columns depend on.
@@ -112,17 +84,6 @@ pub enum ReplicationVariables {
         executed: Coordinates,
         purged: GtidSet,
     },
-}
-
-/// Fails if the applier's statement has converted a time of the repeated hour since the last call.
-pub fn check_local_times(session: &Session, cx: &Context) -> Result<()> {
-    if !(session.replication.is_in_system_zone && cx.zone.take_ambiguity()) {
-        return Ok(());
-    }
-    Err(Error::unsupported(
-        "statements with a local time that occurs twice in the source's system time zone; set \
-         time_zone on the source to an offset or a name",
-    ))
 }
 
 /// Whether the binlog still lacks values of a new default in a table's rows.

@@ -1,14 +1,36 @@
-//! The prepared statements of a session, with their cached plans.
+//! The prepared statements of a session, and what their cached plans depend on.
 
 use crate::syntax::Statement;
 use kit::resources::memory::Charge;
-use sql_query::schema::{Authors, TableName};
+use sql_query::schema::{Authors, TableKind, TableName};
 use sql_query::{Plan, Privilege};
 use sql_types::{Error, SqlMode};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The most statements that one session may have prepared.
 pub const PREPARED_MAX: usize = 16_382;
+
+#[derive(Default)]
+pub struct Plans {
+    /// Changes whenever something of the session changes that plans depend on.
+    epoch: u64,
+    /// What the planner has asked the session for so far.
+    pub asked: Dependencies,
+    /// The statements of PREPARE, by name.
+    pub prepared: BTreeMap<String, Prepared>,
+}
+
+/// What a plan has needed of the session.
+#[derive(Default)]
+pub struct Dependencies {
+    /// Each with the definer of the view that needs it, if there is one.
+    pub privileges: Vec<(Privilege, TableName, Option<String>)>,
+    pub read_catalog: bool,
+    pub read_variables: bool,
+    /// The topics, each with the kind of the table that it has got.
+    pub topics: Vec<(String, Option<TableKind>)>,
+}
 
 pub struct Prepared {
     pub text: Vec<u8>,
@@ -42,6 +64,17 @@ pub struct CachedPlan {
     pub valid_for: Option<(u64, u64)>,
     pub privileges: Vec<(Privilege, TableName, Option<String>)>,
     pub read_catalog: bool,
+}
+
+impl Plans {
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// Has the cached plans made again before their next run.
+    pub fn invalidate(&mut self) {
+        self.epoch += 1;
+    }
 }
 
 impl Prepared {
