@@ -87,8 +87,7 @@ impl sql_query::Session for Session {
     }
 
     fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
-        let stored =
-            self.catalog.table(&table.name).filter(|stored| stored.table.id == table.id)?;
+        let stored = self.catalog.entry_of(table)?;
         if stored.statistics.is_none() || is_outdated(stored) {
             // This makes the analyzer look at the table.
             self.transactions.changes.add(&stored.table, 0, 0);
@@ -114,7 +113,7 @@ impl sql_query::Session for Session {
     }
 
     fn rebuild_of(&self, table: &Table) -> Option<TableId> {
-        let stored = self.catalog.table(&table.name).filter(|it| it.table.id == table.id)?;
+        let stored = self.catalog.entry_of(table)?;
         stored.rebuild.as_ref().filter(|it| !it.has_failed).map(|it| it.id)
     }
 

@@ -33,7 +33,6 @@ mod sql_text;
 mod store;
 mod supervisor;
 
-pub use apply::probe::Probe;
 pub use apply::session::{Changes, Claim, Session};
 pub use check::compare::Comparison;
 pub use check::downstream::compare_with_replica;

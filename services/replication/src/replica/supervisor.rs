@@ -26,7 +26,7 @@ const POLL: Duration = Duration::from_millis(250);
 const EVICTIONS_MAX: usize = 3;
 const EVICTIONS_APART: Duration = Duration::from_secs(60);
 
-pub struct Supervisor {
+struct Supervisor {
     replica: Arc<Replica>,
     open_session: OpenSession,
     lag: Gauge,
@@ -44,22 +44,19 @@ enum Kind {
 impl Replica {
     /// Lets this node take over the receiver and the applier when they have no node.
     pub fn supervise(self: &Arc<Self>, context: &kit::Context, open_session: OpenSession) {
-        self.db.spawn(Supervisor::new(Arc::clone(self), context, open_session).run());
-    }
-}
-
-impl Supervisor {
-    pub fn new(replica: Arc<Replica>, context: &kit::Context, open_session: OpenSession) -> Self {
         let gauge = |name, help| context.metrics().gauge(name, help, &[]);
         let lag = gauge(
             "underpin_sql_replica_lag_seconds",
             "The age of the oldest transaction that was received and is not applied yet",
         );
         let broken = gauge("underpin_sql_replica_broken", "Whether the replica has an error");
-        Supervisor { replica, open_session, lag, broken, former: fence::Gauges::new(context) }
+        let (replica, former) = (Arc::clone(self), fence::Gauges::new(context));
+        self.db.spawn(Supervisor { replica, open_session, lag, broken, former }.run());
     }
+}
 
-    pub async fn run(self) {
+impl Supervisor {
+    async fn run(self) {
         let db = &self.replica.db;
         let has_source = || async {
             Ok(db.get(&BUCKET, CONFIG).await?.is_some() || fence::is_watched(db).await?)

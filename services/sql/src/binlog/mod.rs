@@ -11,17 +11,18 @@ pub mod repeatable;
 pub mod statements;
 pub mod virtual_dates;
 
+pub use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
+
 use crate::access;
 use crate::session::Session;
 use crate::syntax::cursor::{Cursor, bare_word};
 use crate::text::quote_name;
 use bytes::Bytes;
 use replication::Query;
-use replication::replica::Replica;
 use replication::source::{Audience, Dump, DumpSettings, Recorder, RowSettings};
 use sql_query::schema::Table;
 use sql_query::syntax::{Token, byte_range, tokenize};
-use sql_store::{Isolation, Transaction};
+use sql_store::Transaction;
 use sql_types::{Collation, Context, Result, SqlMode, Value};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -199,8 +200,7 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let runs_assertions = matches!(&session.binlog.client_program[..], b"mysqld" | b"mysqlbinlog")
         || is_mariadb(session);
     let identity = session.engine.identity().await?;
-    let txn = session.engine.store.begin(Isolation::RepeatableRead);
-    let executed = Replica::executed(&txn, &identity).await?.gtids;
+    let executed = session.engine.executed().await?.gtids;
     let settings = DumpSettings { heartbeat, checksum, runs_assertions, executed };
     session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await

@@ -92,14 +92,12 @@ pub async fn wait_for(session: &Session, gtids: &Value, timeout: Option<Duration
         .as_str()
         .ok_or_else(|| Error::wrong_arguments("WAIT_FOR_EXECUTED_GTID_SET"))?
         .parse()?;
-    let (identity, store) = (session.engine.identity().await?, &session.engine.store);
+    let (store, replica) = (&session.engine.store, &session.engine.replication.replica);
     let began = store.database().now();
     session.process.set_state("Waiting for GTID to be committed");
     loop {
-        let executed =
-            Replica::executed(&store.begin(Isolation::RepeatableRead), &identity).await?;
+        let executed = session.engine.executed().await?;
         let waited = store.database().now() - began;
-        let replica = &session.engine.replication.replica;
         if executed.gtids.includes(&wanted) && !replica.is_copying().await? {
             return Ok(false);
         } else if timeout.is_some_and(|timeout| waited >= timeout) {

@@ -23,7 +23,7 @@ pub use edit::Edit;
 pub use stored::{Build, StoredTable, StoredView};
 
 use sql_query::Relation;
-use sql_query::schema::TableName;
+use sql_query::schema::{Table, TableName};
 use sql_topics::tables::{GROUPS, TOPICS};
 use sql_types::{Collation, Error, Result, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,6 +74,15 @@ impl Catalog {
 
     pub fn table(&self, name: &TableName) -> Option<&Arc<StoredTable>> {
         self.objects.get(name).and_then(Object::as_table)
+    }
+
+    /// The present entry of a table, unless another table has its name by now.
+    pub fn entry_of(&self, table: &Table) -> Option<&Arc<StoredTable>> {
+        self.table(&table.name).filter(|it| it.table.id == table.id)
+    }
+
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<StoredTable>> {
+        self.objects.values().filter_map(Object::as_table)
     }
 
     /// The object of this name, or the error that MySQL gives for a missing one.

@@ -12,12 +12,12 @@
 //! that [`obstacle`] names, the statement keeps its lock instead, and uses [`copy`].
 
 use super::operation::Operation;
+use super::replica_safety::{self, changefeeds};
 use super::switch::{self, Findings};
 use super::{
-    build, changefeeds, conversion, copy, create, dates, defaults, field, instants, numbering,
-    operation, partitions, portable, rebuild, references,
+    build, conversion, copy, create, numbering, operation, partitions, rebuild, references,
 };
-use crate::binlog::{followers, generated};
+use crate::binlog::generated;
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
 use crate::schema::draft::check_name;
@@ -28,7 +28,7 @@ use crate::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
 use sql_store::{Direction, View};
-use sql_types::{Collation, Error, Kind, Result, TimeZone, Type};
+use sql_types::{Collation, Error, Kind, Result, Type};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -203,37 +203,7 @@ async fn define(
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
     conversion::check_added_zeros(op, &old.table, table).await?;
-    field::check(op, &old.table, table)?;
-    portable::check(op, &old.table, table, changes)?;
-    portable::check_rows(op, &old.table, table).await?;
-    let mut has_instants =
-        !instants::at_risk(&op.cx.zone.to_string(), &old.table, table).is_empty();
-    if has_instants && !instants::needs_zone(&old.table, table, changes) {
-        (op.cx.zone, has_instants) = (TimeZone::default(), false);
-    }
-    if switch::may_repeat(op, table) {
-        followers::protect(op.session, || {
-            if !breaks_cascades(&op.session.catalog, &old.table, table, changes) {
-                return Ok(());
-            }
-            Err(Error::unsupported(
-                "renaming and copying the parent of a cascading foreign key at once, after which a \
-                 MySQL replica would run no cascades; use RENAME TABLE for the new name",
-            ))
-        })?;
-        let is_retyped = |it: &Column| conversion::retyped_input(&old.table, table, it).is_some();
-        let may_lose_dates = dates::needs_own_mode(table)
-            && !dates::at_risk(op.cx.mode, &old.table, table).is_empty();
-        new.unlogged_defaults = defaults::added(&old.table, table);
-        new.repeats_rows = !new.unlogged_defaults.is_empty()
-            || numbering::may_differ(op, &old.table, table)
-            || conversion::is_uncertain(&old.table, table)
-            || table.columns.iter().any(is_retyped)
-            || (has_instants || may_lose_dates)
-                && instants::may_convert(&old.table, table, changes)
-            || generated::gains_nulls(&old.table, table) && copies(&old.table, table, changes)
-            || portable::has_uncertain_default(op, &old.table, table, changes)?;
-    }
+    replica_safety::prepare(op, &old.table, &mut new, changes).await?;
     if !op.session.catalog.objects.contains_key(&new_name) {
         references::check_as_parent(&op.session.catalog, (&new_name, &new), strict)?;
     }

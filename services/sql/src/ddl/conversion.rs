@@ -1,4 +1,4 @@
-//! Which values of existing rows are in doubt when ALTER TABLE changes or adds a column.
+//! Which values of existing rows may be affected when ALTER TABLE changes or adds a column.
 //!
 //! [`sql_types::alter`] converts them as MySQL does.
 

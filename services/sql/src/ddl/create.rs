@@ -1,7 +1,7 @@
 //! CREATE DATABASE and CREATE TABLE.
 
 use super::operation::Operation;
-use super::{field, operation, portable, references};
+use super::{operation, references, replica_safety};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Record;
 use crate::results::{Presentation, ResultSink};
@@ -196,10 +196,9 @@ fn define(
     table.columns.sort_by_key(place);
     let strict = op.session.variables.settings.foreign_key_checks;
     references::check(catalog, &empty.table, table, strict)?;
-    field::check(op, &empty.table, table)?;
-    portable::check(op, &empty.table, table, &statement.changes)?;
+    replica_safety::check_table(op, &empty.table, table, &statement.changes)?;
     if statement.query.is_some() {
-        portable::check_filled(op, table)?;
+        replica_safety::portable::check_filled(op, table)?;
     }
     Ok(stored)
 }

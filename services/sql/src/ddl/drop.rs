@@ -1,7 +1,8 @@
 //! DROP DATABASE, DROP TABLE and TRUNCATE.
 
 use super::operation::Operation;
-use super::{changefeeds, programs, references};
+use super::replica_safety::changefeeds;
+use super::{programs, references};
 use crate::catalog::stored::Key;
 use crate::catalog::{Catalog, Edit, Object, StoredTable};
 use crate::syntax::cursor::Name;

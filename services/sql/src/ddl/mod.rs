@@ -20,43 +20,27 @@
 //! | `copy` | converts rows to a new definition, and copies a locked table |
 //! | `batch_size` | chooses how many rows a copy or a build handles at a time |
 //! | `numbering` | gives the rows of a table the ids of a new AUTO_INCREMENT column |
-//! | `repeat` | logs the rows of an altered table, where a replica could compute others |
-//! | `defaults` | logs a new column whose default has another value each time |
-//! | `instants` | keeps a MySQL replica from moving the TIMESTAMPs of a repeated hour |
 //! | `dates` | decides what happens to stored dates that the statement's mode forbids |
-//! | `offsets` | refuses literals with an offset that a definition would read in another zone |
-//! | `clauses` | refuses combinations of clauses that a MySQL replica would refuse |
-//! | `portable` | refuses definitions that a MySQL replica would refuse or read otherwise |
-//! | `field` | refuses calls of FIELD that a table would compute otherwise than MySQL |
-//! | `replayable` | refuses programs and partitions that a MySQL replica would refuse |
-//! | `changefeeds` | tells changefeeds what a statement does to rows |
-//! | `conversion` | the values that are in doubt in changed and added columns |
+//! | `conversion` | finds the columns whose values a change may affect |
+//! | `replica_safety` | gives replicas and changefeeds the same result |
 
 pub mod alter;
 pub mod batch_size;
 mod build;
-mod changefeeds;
-mod clauses;
 pub mod conversion;
 mod copy;
 mod create;
 pub mod dates;
-mod defaults;
 mod drop;
-mod field;
-pub mod instants;
 pub mod numbering;
-mod offsets;
 mod operation;
 mod partitions;
-mod portable;
 mod programs;
 mod rebuild;
 pub mod references;
 mod repair;
-pub mod repeat;
 pub mod replace;
-mod replayable;
+pub mod replica_safety;
 mod retry;
 mod switch;
 mod view;
@@ -121,8 +105,7 @@ pub async fn execute(
 }
 
 async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome> {
-    replayable::check(op, definition)?;
-    offsets::check(op, definition)?;
+    replica_safety::check_statement(op, definition)?;
     let affected_rows = match definition {
         Definition::CreateDatabase { name, if_not_exists, collation } => {
             create::database(op, name, *if_not_exists, *collation).await?
@@ -134,10 +117,7 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
             drop::database(op, name, *if_exists).await?
         }
         Definition::CreateTable(table) => return create::table(op, table).await,
-        Definition::AlterTable(name, changes) => {
-            clauses::check(op, name, changes)?;
-            return alter::table(op, name, changes).await;
-        }
+        Definition::AlterTable(name, changes) => return alter::table(op, name, changes).await,
         Definition::DropTables { names, temporary, if_exists } => {
             drop::tables(op, names, *temporary, *if_exists).await.map(|()| 0)?
         }
@@ -163,6 +143,6 @@ pub async fn complete_event(session: &mut Session, event: &StoredProgram) -> Res
 pub fn resume(engine: &Arc<Engine>, catalog: &Catalog) {
     build::watch(engine, catalog);
     rebuild::watch(engine, catalog);
-    repeat::watch(engine, catalog);
+    replica_safety::repeat::watch(engine, catalog);
     repair::watch(engine, catalog);
 }

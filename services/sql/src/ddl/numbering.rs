@@ -2,7 +2,7 @@
 //!
 //! InnoDB numbers rows in the order of its clustered index, and so does this. A table without a
 //! key has the order in which its rows reached the server, which may be another on a replica. So
-//! the rows of such a table are [repeated](super::repeat) in the binlog.
+//! the rows of such a table are [repeated](super::replica_safety::repeat) in the binlog.
 
 use super::operation;
 use super::operation::Operation;

@@ -173,7 +173,7 @@ pub async fn amend(
     change: impl FnOnce(&mut StoredTable),
 ) -> Result<()> {
     let mut edit = session.edit_catalog().await?;
-    let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
+    let found = edit.catalog().entry_of(table);
     let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
     change(&mut stored);
     edit.put_table(stored)?;

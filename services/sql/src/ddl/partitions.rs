@@ -6,7 +6,8 @@
 //! the statement takes effect at its end, which is also its place in the binlog.
 
 use super::operation::Operation;
-use super::{changefeeds, drop, rebuild};
+use super::replica_safety::changefeeds;
+use super::{drop, rebuild};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::{Alteration, RowWork};
 use crate::schema::partitions::clause;

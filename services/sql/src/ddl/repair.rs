@@ -80,8 +80,9 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
 }
 
 fn indexes(catalog: &Catalog) -> impl Iterator<Item = (&Table, &Index)> {
-    let tables = catalog.objects.values().filter_map(|object| object.as_table());
-    tables.flat_map(|stored| stored.table.indexes.iter().map(move |index| (&*stored.table, index)))
+    catalog
+        .tables()
+        .flat_map(|stored| stored.table.indexes.iter().map(move |index| (&*stored.table, index)))
 }
 
 fn needed(catalog: &Catalog) -> Vec<Repair> {

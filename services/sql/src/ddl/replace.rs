@@ -4,7 +4,8 @@
 //! which any replica can run. Foreign keys to an old table keep its name, and so refer to the new one.
 
 use super::operation::Operation;
-use super::{changefeeds, drop, references};
+use super::replica_safety::changefeeds;
+use super::{drop, references};
 use crate::catalog::StoredTable;
 use crate::session::Session;
 use crate::text::quote_names;

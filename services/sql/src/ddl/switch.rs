@@ -2,8 +2,9 @@
 
 use super::alter::is_kept;
 use super::operation::Operation;
+use super::replica_safety::{self, defaults, repeat};
 use super::retry::OWNER_WAIT;
-use super::{build, changefeeds, conversion, dates, defaults, references, repeat};
+use super::{build, references};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Alteration;
 use crate::results::Collected;
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use sql_query::schema::Table;
 use sql_query::{layout, store_error};
 use sql_store::Mode;
-use sql_types::{Error, Result, SqlMode};
+use sql_types::{Result, SqlMode};
 use std::sync::Arc;
 
 /// What the statement has noticed in the rows.
@@ -29,7 +30,7 @@ pub struct Findings {
     /// A new type has given a generated column another value.
     #[serde(default)]
     pub has_other_values: bool,
-    /// A converted row had a date that the statement's mode [forbids](dates::at_risk).
+    /// A converted row had a date that the statement's mode [forbids](super::dates::at_risk).
     #[serde(default)]
     pub has_invalid_date: bool,
 }
@@ -40,56 +41,15 @@ pub async fn run(
     op: &mut Operation<'_>,
     old: &StoredTable,
     Alteration { mut new, name, next_id, .. }: Alteration,
-    Findings { is_stale, has_warned, has_removed, has_other_values, has_invalid_date }: Findings,
+    findings: Findings,
     is_converted: bool,
 ) -> Result<()> {
-    let is_retyped = |it| conversion::retyped_generated(&old.table, &new.table, it).is_some();
-    let may_have_invalid_date = has_invalid_date
-        || !is_converted && !dates::at_risk(op.cx.mode, &old.table, &new.table).is_empty();
-    let may_differ = is_stale
-        || has_other_values && new.table.columns.iter().any(is_retyped)
-        || has_warned && may_have_invalid_date;
-    new.repeats_rows |= may_differ && may_repeat(op, &new.table);
     if let Some(next) = next_id {
         set_next_id(op, &new.table, next).await?;
     }
     Arc::make_mut(&mut new.table).name = name;
-    if !old.table.temporary {
-        let reuses_name = changefeeds::reuses_name(old, &mut new);
-        let (old, table) = (&old.table, &new.table);
-        let is_refilled = old.name != table.name
-            || reuses_name
-            || has_removed
-            || has_other_values
-            || has_warned && has_invalid_date
-            || is_stale && is_converted
-            || changefeeds::changes_values(old, table, has_warned)
-            // Repeated rows bring the keys of a table that had none.
-            || (replication::row_key(old).is_some() || !new.repeats_rows)
-                && changefeeds::changes_key(op, old, table).await?;
-        if is_refilled {
-            // The new records would have the default's values, and the logged updates deny that.
-            if !new.unlogged_defaults.is_empty()
-                && changefeeds::is_published(op, &table.name).await?
-            {
-                return Err(Error::unsupported(
-                    "a new column whose default varies, together with a change that a changefeed \
-                     must publish all rows for; use two statements",
-                ));
-            }
-            changefeeds::emptied(op, &old.name)?;
-            changefeeds::filled(op, table).await?;
-            new.former_columns.clear();
-        }
-    }
-    let (mode, is_lossy) = (op.cx.mode, has_warned && !op.cx.mode.is_strict());
-    let logged_mode = if is_lossy { mode } else { dates::logged_mode(mode, &new.table) };
+    let logged_mode = replica_safety::finish(op, old, &mut new, findings, is_converted).await?;
     replace(op, old, new, logged_mode).await
-}
-
-/// Whether the statement can log the table's rows. The applier leaves that to its source.
-pub fn may_repeat(op: &Operation, table: &Table) -> bool {
-    op.session.variables.logs_changes && !op.session.replay.is_replicated() && !table.temporary
 }
 
 /// Sets the next id, but not below those that are in use.

@@ -16,6 +16,7 @@ use crate::statistics::Statistics;
 use crate::users::{Users, spread};
 use crate::util::now_micros;
 use ::replication::Identity;
+use ::replication::replica::{Coordinates, Replica};
 use kit::Context;
 use sql_query::schema::TableId;
 use sql_query::store_error;
@@ -144,6 +145,12 @@ impl Engine {
             return Identity::load(&self.store).await;
         }
         self.replication.identity.get_or_try_init(|| Identity::load(&self.store)).await.cloned()
+    }
+
+    /// The GTIDs of this cluster and those that it has applied.
+    pub async fn executed(&self) -> Result<Coordinates> {
+        let identity = self.identity().await?;
+        Replica::executed(&self.store.begin(Isolation::RepeatableRead), &identity).await
     }
 
     /// An id that is unique in the cluster, and rises on each node. A counter makes it unique, so

@@ -17,12 +17,9 @@ pub struct Replication {
 
 impl Replication {
     pub fn new(context: &kit::Context, store: &Store) -> Replication {
+        let fence_command = context.settings().list(FENCE_COMMAND).to_vec();
         Replication {
-            replica: Replica::new(
-                context,
-                store.clone(),
-                context.settings().list(FENCE_COMMAND).to_vec(),
-            ),
+            replica: Replica::new(context, store.clone(), fence_command),
             changefeeds: Changefeeds::new(context, store.clone()),
             identity: OnceCell::new(),
         }

@@ -59,7 +59,7 @@ pub struct Due {
 impl WriteCounts {
     /// Counts rows that were written. Returns whether the caller must start the sampling task.
     pub fn add(&self, catalog: &Catalog, table: &Table, rows: u64, growth: i64) -> bool {
-        let Some(stored) = catalog.table(&table.name).filter(|it| it.table.id == table.id) else {
+        let Some(stored) = catalog.entry_of(table) else {
             return false;
         };
         let mut state = locked(&self.0);
@@ -95,7 +95,7 @@ impl WriteCounts {
     pub fn due(&self, catalog: &Catalog, most: usize) -> Due {
         let mut state = locked(&self.0);
         let (mut tables, mut waiting) = (Vec::new(), Vec::new());
-        for stored in catalog.objects.values().filter_map(|it| it.as_table()) {
+        for stored in catalog.tables() {
             let Some(counts) = state.tables.get_mut(&stored.table.id) else { continue };
             let Some(since) = counts.due_since.filter(|_| counts.settled(stored).is_due(stored))
             else {

@@ -13,7 +13,7 @@ use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
 use crate::session::{Session, importing};
-use crate::statements::promotion::{self, Manner};
+use crate::statements::replication::promotion::{self, Manner};
 use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::Transfer;

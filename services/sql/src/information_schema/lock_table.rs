@@ -32,7 +32,7 @@ impl<'a> LockTable<'a> {
     pub async fn load(session: &Session, catalog: &'a Catalog) -> Result<LockTable<'a>> {
         let mut holders = session.engine.store.locks().await.map_err(store_error)?.holders;
         let mut tables = BTreeMap::new();
-        for stored in catalog.objects.values().filter_map(|object| object.as_table()) {
+        for stored in catalog.tables() {
             let ids = stored.rebuild.iter().map(|rebuild| rebuild.id).chain([stored.table.id]);
             tables.extend(ids.map(|id| (id, &stored.table)));
         }

@@ -192,7 +192,7 @@ impl replica::Session for Applier {
     fn foreign_keys(&mut self) -> BoxFuture<'_, Result<Vec<ForeignKey>>> {
         Box::pin(async move {
             self.session.refresh().await?;
-            let tables = self.session.catalog.objects.values().filter_map(|it| it.as_table());
+            let tables = self.session.catalog.tables();
             let keys = tables.flat_map(|stored| {
                 stored.table.foreign_keys.iter().map(|key| ForeignKey {
                     name: key.name.clone(),

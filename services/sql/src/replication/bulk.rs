@@ -8,9 +8,8 @@
 use crate::schema::columns::is_hidden;
 use crate::session::Session;
 use crate::text::quote_name;
-use replication::replica::Probe;
+use sql_query::Environment;
 use sql_query::schema::{Column, Table};
-use sql_query::{Environment, TableWriter};
 use sql_store::Transaction;
 use sql_types::{Context, Error, Kind, Result, Value};
 use std::sync::Arc;
@@ -45,8 +44,7 @@ impl EmptyTable {
         });
         let condition = format!("TRUE{}", String::from_iter(tests));
         let (replica, db) = (&session.engine.replication.replica, session.engine.store.database());
-        let ask =
-            || async { Probe::connect(replica, &table.name).await?.has_row(&condition).await };
+        let ask = || replica.source_has_row(&table.name, &condition);
         let asked = db.within(ANSWER_TIMEOUT, async {
             if ask().await? {
                 return Ok(true);
@@ -89,8 +87,7 @@ async fn first_row(
     table: &Arc<Table>,
 ) -> Result<Option<Vec<Value>>> {
     let context = &mut session.new_context();
-    let unbound = Table { foreign_keys: Vec::new(), temporary: true, ..Table::clone(table) };
-    let reader = TableWriter::new(Arc::new(unbound), session, context)?;
+    let reader = crate::binlog::generated::isolated_writer(session, table, context)?;
     let rows = reader.read_rows(Environment { session, transaction, context }, None, 1, false);
     Ok(rows.await?.first().map(|row| row.values.to_vec()))
 }

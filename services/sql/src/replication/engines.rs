@@ -10,7 +10,6 @@ use crate::schema::draft::names_other_engine;
 use crate::session::Session;
 use crate::syntax::change::Change;
 use crate::syntax::definition::Definition;
-use replication::replica::Probe;
 use replication::{Query, Setting};
 use sql_query::schema::{ForeignKey, Table};
 use sql_types::{Error, Result};
@@ -41,8 +40,7 @@ pub async fn check_conversion(
     if names_other_engine(changes) != Some(false) || !has_cascades(&old.table) {
         return Ok(());
     }
-    let replica = &session.engine.replication.replica;
-    let shown = async { Probe::connect(replica, &old.table.name).await?.definition().await };
+    let shown = session.engine.replication.replica.source_definition(&old.table.name);
     let count = old.table.foreign_keys.len();
     let has_them = shown.await.is_ok_and(|text| text.matches(" FOREIGN KEY (").count() >= count);
     if has_them { Ok(()) } else { Err(ignored()) }
@@ -51,9 +49,8 @@ pub async fn check_conversion(
 /// Checks the tables that a statement has written before it was rolled back. A source logs such a
 /// statement only if its transaction has also written a table that keeps the rows.
 pub async fn check_rollback(session: &Session, written: &[&Table]) -> Result<()> {
-    let replica = &session.engine.replication.replica;
     for Table { name, .. } in written {
-        let shown = async { Probe::connect(replica, name).await?.definition().await };
+        let shown = session.engine.replication.replica.source_definition(name);
         if session.catalog.table(name).is_some_and(|it| it.has_other_engine)
             || !shown.await.is_ok_and(|text| text.contains("\n) ENGINE=InnoDB"))
         {
@@ -77,8 +74,7 @@ pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
         ));
     }
     if session.catalog.table(&table.name).is_some_and(|it| !it.has_other_engine) {
-        let replica = &session.engine.replication.replica;
-        let shown = async { Probe::connect(replica, &table.name).await?.definition().await };
+        let shown = session.engine.replication.replica.source_definition(&table.name);
         if shown.await.is_ok_and(|text| text.contains("\n) ENGINE=BLACKHOLE")) {
             return Err(Error::unsupported(
                 "rows that the source's engine BLACKHOLE discards; leave the table out with a filter",

@@ -29,7 +29,7 @@ mod settings;
 mod virtuals;
 
 use crate::engine::Engine;
-use crate::statements::changefeeds::TableReader;
+use crate::statements::replication::changefeeds::TableReader;
 use std::sync::Arc;
 
 /// Lets this node run the replica and the changefeeds when it is elected to.

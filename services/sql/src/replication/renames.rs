@@ -5,7 +5,6 @@
 
 use crate::session::Session;
 use crate::syntax::cursor::Name;
-use replication::replica::Probe;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 
@@ -32,8 +31,7 @@ pub async fn check(session: &mut Session, pairs: &[(Name, Name)]) -> Result<()> 
 }
 
 async fn is_on_source(session: &mut Session, name: &TableName) -> Option<bool> {
-    let replica = &session.engine.replication.replica;
-    match async { Probe::connect(replica, name).await?.definition().await }.await {
+    match session.engine.replication.replica.source_definition(name).await {
         Ok(_) => Some(true),
         Err(error) if error.code == 1146 => Some(false),
         Err(error) => {

@@ -10,15 +10,10 @@
 //! | `lock_tables` | LOCK TABLES |
 //! | `trigger_tables` | nothing; it finds the tables that LOCK TABLES locks for triggers |
 //! | `xa` | XA START, XA COMMIT and the others |
-//! | `replication`, `replica_status` | START REPLICA, SHOW REPLICA STATUS and their relatives |
-//! | `promotion` | PROMOTE REPLICA and SHOW FORMER SOURCE |
-//! | `changefeeds` | CREATE, DROP and SHOW CHANGEFEED |
+//! | `replication` | START REPLICA, PROMOTE REPLICA, CREATE CHANGEFEED and their relatives |
 
 pub mod accounts;
-pub mod changefeeds;
 pub mod lock_tables;
-pub mod promotion;
-mod replica_status;
 pub mod replication;
 pub mod roles;
 pub mod set;

@@ -2,8 +2,8 @@
 
 use crate::builtins::gtids;
 use crate::builtins::variables::{global_value, session_value};
+use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};
-use crate::catalog::{Edit, Object};
 use crate::schema::expression::check_division_digits;
 use crate::session::{Session, WRITERS_LOCK};
 use crate::syntax::set::{Assignment, Scope, Source};
@@ -208,7 +208,7 @@ pub async fn store_globals(
 ) -> Result<()> {
     if let Some((_, digits)) = values.iter().find(|(name, _)| *name == "div_precision_increment") {
         session.refresh().await?;
-        for stored in session.catalog.objects.values().filter_map(Object::as_table) {
+        for stored in session.catalog.tables() {
             check_division_digits(digits, &stored.table)?;
         }
     }

@@ -111,8 +111,7 @@ async fn check(session: &mut Session, context: &str) {
 /// Waits until the store has no keys of tables but the rows and indexes of those in the catalog.
 async fn check_no_leftovers(engine: &Arc<Engine>) {
     let catalog = engine.newest_catalog().await.unwrap();
-    let tables = catalog.objects.values().filter_map(|object| object.as_table());
-    let ranges = Vec::from_iter(tables.map(|it| layout::copy_ranges(it.table.id).0));
+    let ranges = Vec::from_iter(catalog.tables().map(|it| layout::copy_ranges(it.table.id).0));
     for _ in 0..100 {
         let txn = engine.store.begin(Isolation::ReadCommitted);
         let keys = txn.scan(KeyRange::of_prefix(b"t"), Direction::Forward, View::Newest);

@@ -2,47 +2,32 @@
 //!
 //! The source has moved on since the event, so the table may have changed or be gone.
 
-use crate::replica::client::catalog;
-use crate::replica::client::connection::{Connection, Flavor};
+use crate::replica::client::catalog::{self, path};
+use crate::replica::client::connection::Flavor;
 use crate::replica::store::control::no_source;
 use crate::replica::store::handle::Replica;
 use sql_query::schema::TableName;
 use sql_types::Result;
 
-/// A connection to the source, for one table. It reads times in UTC.
-pub struct Probe {
-    connection: Connection,
-    path: String,
-}
-
-impl Probe {
-    /// Connects to the source that has been configured.
-    pub async fn connect(replica: &Replica, table: &TableName) -> Result<Probe> {
-        let path = catalog::path(table);
-        let source = replica.source().await?.ok_or_else(no_source)?;
-        Ok(Probe { connection: catalog::connect(&source).await?, path })
-    }
-
+impl Replica {
     /// The text of SHOW CREATE TABLE.
-    pub async fn definition(mut self) -> Result<String> {
-        let found = self.connection.first_row(&format!("SHOW CREATE TABLE {}", self.path)).await;
-        self.quit().await;
+    pub async fn source_definition(&self, table: &TableName) -> Result<String> {
+        let mut connection = catalog::connect(&self.source().await?.ok_or_else(no_source)?).await?;
+        let found = connection.first_row(&format!("SHOW CREATE TABLE {}", path(table))).await;
+        connection.quit().await;
         found.map(|[_, text]| text)
     }
 
-    /// Whether a row meets a condition. Another cluster is not asked, since it has no setting with
-    /// which its definitions would leave other rows.
-    pub async fn has_row(mut self, condition: &str) -> Result<bool> {
-        let question = format!("SELECT 1 FROM {} WHERE {condition} LIMIT 1", self.path);
-        let found = match self.connection.flavor {
+    /// Whether a row meets a condition in UTC. Another cluster is not asked, since it has no setting
+    /// with which its definitions would leave other rows.
+    pub async fn source_has_row(&self, table: &TableName, condition: &str) -> Result<bool> {
+        let mut connection = catalog::connect(&self.source().await?.ok_or_else(no_source)?).await?;
+        let question = format!("SELECT 1 FROM {} WHERE {condition} LIMIT 1", path(table));
+        let found = match connection.flavor {
             Flavor::Underpin => Ok(Vec::new()),
-            _ => self.connection.query(&question).await,
+            _ => connection.query(&question).await,
         };
-        self.quit().await;
+        connection.quit().await;
         found.map(|rows| !rows.is_empty())
-    }
-
-    async fn quit(self) {
-        self.connection.quit().await;
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{connect, unreadable};
 use crate::catalog::stored;
-use crate::ddl::repeat::ROWS_FOLLOW;
+use crate::ddl::replica_safety::repeat::ROWS_FOLLOW;
 use crate::redaction::without_passwords;
 use crate::text::hex;
 use bytes::Bytes;

@@ -72,7 +72,7 @@ fn define(
     if name.name.is_empty() || name.name.ends_with(' ') {
         return Err(Error::new(1458, format!("Incorrect routine name '{}'", name.name)));
     }
-    super::replayable::check_name(op, edit.catalog(), change, &name)?;
+    super::replica_safety::replayable::check_name(op, edit.catalog(), change, &name)?;
     Ok(StoredProgram {
         database_collation: database_collation(op, edit, &name)?,
         name,

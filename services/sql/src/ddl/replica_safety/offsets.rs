@@ -3,7 +3,7 @@
 //! MySQL converts it to the session's time zone once, and stores the result. A table or a view here
 //! stores the text, and reads it in UTC.
 
-use super::operation::Operation;
+use crate::ddl::operation::Operation;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use sql_query::syntax::tokenize;

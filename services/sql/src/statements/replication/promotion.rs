@@ -1,13 +1,11 @@
 //! PROMOTE REPLICA, and SHOW FORMER SOURCE.
 
-use super::replica_status;
-use super::replication::set_read_only;
+use super::{replica_status, set_read_only};
 use crate::listing::{Listing, row};
 use crate::session::Session;
 use crate::session::source_link::SWITCH;
 use replication::GtidSet;
-use replication::replica::{Exclusion, Farewell, FormerSource, FormerState, Replica, Status};
-use sql_store::Isolation;
+use replication::replica::{Exclusion, Farewell, FormerSource, FormerState, Status};
 use sql_types::Result;
 use std::sync::Arc;
 
@@ -40,9 +38,7 @@ pub async fn promote(
     let prepared = replica.prepared_transactions().await?;
     // The former source must skip these, because they only repeat what it has.
     let (identity, mut own) = (engine.identity().await?, GtidSet::default());
-    let executed =
-        Replica::executed(&engine.store.begin(Isolation::RepeatableRead), &identity).await?;
-    own.add(identity.uuid, 1, executed.gtids.last(identity.uuid));
+    own.add(identity.uuid, 1, engine.executed().await?.gtids.last(identity.uuid));
     exclusion.check().await?;
     set_read_only(session, false).await?;
     if manner != Manner::Unfenced {

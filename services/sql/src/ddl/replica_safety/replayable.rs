@@ -3,8 +3,8 @@
 //! With `sql_log_bin = 0` and from a restore they are accepted, so that what an earlier version
 //! stored can be loaded.
 
-use super::operation::Operation;
 use crate::catalog::Catalog;
+use crate::ddl::operation::Operation;
 use crate::schema::partitions::clause;
 use crate::syntax::Statement;
 use crate::syntax::change::Change;

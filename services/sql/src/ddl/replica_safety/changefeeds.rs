@@ -3,10 +3,10 @@
 //! Rows that come under a new name or get other values are recorded in the statement's own
 //! transaction, as insertions that replicas skip. If they are too many, the changefeed takes a snapshot.
 
-use super::copy::Batches;
-use super::operation::Operation;
 use crate::binlog;
 use crate::catalog::StoredTable;
+use crate::ddl::copy::Batches;
+use crate::ddl::operation::Operation;
 use crate::schema::columns::is_hidden;
 use crate::schema::expression;
 use replication::source::{Notice, Recorder};

@@ -11,12 +11,12 @@
 //! apply each only once, and no other change of the row before it. So the table's writers
 //! [wait](crate::session::binlog::await_defaults), and each batch stores how far the work has come.
 
-use super::batch_size::{BATCH_ROWS_FIRST, next_batch};
 use super::defaults;
-use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::binlog;
 use crate::catalog::stored::progress_key;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use crate::ddl::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::session::binlog::lacks_defaults;
@@ -35,12 +35,12 @@ pub const ROWS_FOLLOW: &[u8] = b"\n/* the numbered rows follow */";
 const ATTEMPTS: u32 = 60;
 
 /// The name of the lock that is held while the rows of a table are logged.
-pub(super) fn owner_lock(table: &Table) -> Vec<u8> {
+pub fn owner_lock(table: &Table) -> Vec<u8> {
     format!("repeat\0{}", table.id.0).into_bytes()
 }
 
 /// Logs the rows of a marked table, and takes the mark off. The caller holds the owner's lock.
-pub(super) async fn run(session: &mut Session, table: &Table) -> Result<()> {
+pub async fn run(session: &mut Session, table: &Table) -> Result<()> {
     session.tables.overlay = None;
     session.refresh().await?;
     let (mut after, mut size, mut attempt) = (None, BATCH_ROWS_FIRST, 1);
@@ -66,7 +66,7 @@ async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
     let key = progress_key(table.id);
     txn.lock(std::slice::from_ref(&key), Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
-    let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
+    let found = edit.catalog().entry_of(table);
     let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
     if !std::mem::take(&mut stored.unlogged_defaults).is_empty() {
         txn.delete(key).map_err(store_error)?;
@@ -82,9 +82,8 @@ async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
 }
 
 /// Has the rows of the marked tables in a catalog logged if their statements fail to.
-pub(super) fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
-    let tables = catalog.objects.values().filter_map(|object| object.as_table());
-    for stored in tables.filter(|stored| stored.repeats_rows) {
+pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
+    for stored in catalog.tables().filter(|stored| stored.repeats_rows) {
         if !locked(&engine.watched_repeats).insert(stored.table.id) {
             continue;
         }
@@ -111,8 +110,9 @@ async fn take_over(engine: &Arc<Engine>, table: &Table) -> Result<()> {
     let _owner = owner.lock_name(&lock, Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
     let mut session = Session::internal(Arc::clone(engine)).await?;
     session.refresh().await?;
-    let mut tables = session.catalog.objects.values().filter_map(|object| object.as_table());
-    let Some(marked) = tables.find(|it| it.table.id == table.id && it.repeats_rows) else {
+    let Some(marked) =
+        session.catalog.tables().find(|it| it.table.id == table.id && it.repeats_rows)
+    else {
         return Ok(());
     };
     let table = Arc::clone(&marked.table);
@@ -142,7 +142,7 @@ async fn batch(
         after = txn.get(&key, View::Newest).await.map_err(store_error)?;
     }
     session.catch_up(txn.catalog_version()).await?;
-    let current = session.catalog.table(&table.name).filter(|it| it.table.id == table.id);
+    let current = session.catalog.entry_of(table);
     // Another session may have finished the work.
     let Some(stored) = current.filter(|it| it.repeats_rows).cloned() else { return Ok(Vec::new()) };
     let table = Arc::clone(&stored.table);

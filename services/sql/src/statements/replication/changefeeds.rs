@@ -75,8 +75,9 @@ async fn read(session: &mut Session, snapshot: &mut Snapshot<'_>) -> Result<()> 
     };
     let (catalog, context) = (Arc::clone(&session.catalog), &mut Context::new(0, 0));
     snapshot.read_at(at);
-    let all = catalog.objects.values().filter_map(|object| object.as_table());
-    for table in Vec::from_iter(all.map(|it| &it.table).filter(|it| snapshot.includes(&it.name))) {
+    for table in Vec::from_iter(
+        catalog.tables().map(|it| &it.table).filter(|it| snapshot.includes(&it.name)),
+    ) {
         let reader = TableWriter::new(Arc::clone(table), session, context)?;
         let (mut after, mut size) = (None::<Bytes>, BATCH_ROWS_FIRST);
         loop {

@@ -3,7 +3,7 @@
 //! There, FIELD compares as `=` does, because stored values were computed by that rule. A table that
 //! has such a call already remains alterable, and can be restored.
 
-use super::operation::Operation;
+use crate::ddl::operation::Operation;
 use crate::restore::STAGED;
 use sql_query::schema::{ColumnDefault, Table};
 use sql_query::{BoundCall, expression_calls};

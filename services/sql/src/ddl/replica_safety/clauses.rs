@@ -1,7 +1,6 @@
 //! Refuses the combinations of clauses in ALTER TABLE at which a MySQL replica would stop.
 
-use super::operation::Operation;
-use super::switch;
+use crate::ddl::operation::Operation;
 use crate::syntax::change::Change;
 use crate::syntax::cursor::Name;
 use sql_types::{Error, Result};
@@ -11,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 pub fn check(op: &Operation, name: &Name, changes: &[Change]) -> Result<()> {
     let name = op.session.resolve(name)?;
     let stored = op.session.catalog.table(&name).filter(|_| !op.session.tables.is_temporary(&name));
-    let Some(stored) = stored.filter(|it| switch::may_repeat(op, &it.table)) else { return Ok(()) };
+    let Some(stored) = stored.filter(|it| super::may_repeat(op, &it.table)) else { return Ok(()) };
     let old: HashSet<_> = stored.table.columns.iter().map(|it| it.name.to_lowercase()).collect();
     // For each column, how many clauses change it, drop it or bring it into the table.
     let mut clauses = HashMap::<String, usize>::new();

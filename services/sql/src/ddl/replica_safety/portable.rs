@@ -4,10 +4,11 @@
 //! must be able to make every table that exists elsewhere. What MySQL itself runs is refused only
 //! while a MySQL server [follows](followers).
 
-use super::alter::{copies, has_rows};
-use super::operation::Operation;
-use super::{conversion, defaults, numbering, switch};
+use super::defaults;
 use crate::binlog::{doubts, followers, known};
+use crate::ddl::alter::{copies, has_rows};
+use crate::ddl::operation::Operation;
+use crate::ddl::{conversion, numbering};
 use crate::restore::STAGED;
 use crate::schema::expression;
 use crate::session::binlog::Zones;
@@ -127,7 +128,7 @@ pub fn has_uncertain_default(
 }
 
 fn is_logged(op: &Operation, table: &Table) -> bool {
-    switch::may_repeat(op, table)
+    super::may_repeat(op, table)
         && !op.session.replay.copies_rows
         && !table.name.name.starts_with(STAGED)
 }

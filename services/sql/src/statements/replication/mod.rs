@@ -1,7 +1,9 @@
 //! Runs the statements of replication.
 
-use super::promotion::{self, Manner};
-use super::{changefeeds, replica_status};
+pub mod changefeeds;
+pub mod promotion;
+mod replica_status;
+
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
 use crate::session::{Session, importing};
@@ -10,6 +12,7 @@ use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Rule};
 use crate::text::quote_name;
 use crate::{access, ddl};
+use promotion::Manner;
 use replication::replica::{Replica, Source};
 use replication::source::{self, EventListing, Position};
 use sql_query::schema::{Authors, TableName};
@@ -113,11 +116,7 @@ async fn execute(
             return Ok(Some(promotion::former_source(replica.former_source().await?)));
         }
         Command::ShowReplica { old_names } => {
-            let executed = Replica::executed(
-                &store.begin(Isolation::RepeatableRead),
-                &engine.identity().await?,
-            )
-            .await?;
+            let executed = engine.executed().await?;
             let mut status = replica.status().await?;
             if let Some(status) = status.as_mut().filter(|it| !it.missing_programs.is_empty()) {
                 replica_status::forget_created(status, &*engine.newest_catalog().await?);

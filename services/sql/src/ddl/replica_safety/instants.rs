@@ -4,7 +4,7 @@
 //! values of an hour that the clocks repeat. So a statement that does not depend on its time zone
 //! runs in UTC, and is logged that way. Any other is followed by [its rows](super::repeat).
 
-use super::alter::{copies, is_kept, mysql_may_copy};
+use crate::ddl::alter::{copies, is_kept, mysql_may_copy};
 use crate::syntax::change::Change;
 use crate::syntax::column::DefaultSpec;
 use sql_query::schema::{Column, ColumnDefault, Index, Table};
