@@ -16,11 +16,11 @@
 //! | `source` | recording changes, and serving them to replicas |
 //! | `replica` | following another server |
 //! | `changefeed` | the changes as a topic of JSON records |
-//! | `duty` | electing the node that does background work |
+//! | `elected_task` | electing the node that does background work |
 
 mod binlog;
 pub mod changefeed;
-mod duty;
+mod elected_task;
 mod gtid;
 mod identity;
 pub mod replica;
@@ -31,7 +31,7 @@ pub use binlog::json_edit::JsonEdit;
 pub use binlog::query::{Query, Setting};
 pub use binlog::statement::Statement;
 pub use binlog::table::{Gaps, RowChange, row_key};
-pub use duty::Duty;
+pub use elected_task::ElectedTask;
 pub use gtid::{GtidSet, Uuid};
 pub use identity::Identity;
 

@@ -27,7 +27,7 @@ const LATENESS_MAX: i64 = 300;
 const RUNNING_MAX: usize = 64;
 /// A user's next event starts only while that user has fewer than this many times the free slots.
 /// One user alone gets 48, and a second one 12 of the rest.
-const HELD_PER_FREE: usize = 3;
+const USED_PER_FREE: usize = 3;
 const CLAIM_WAIT: Wait = Wait::For(Duration::from_secs(5));
 
 struct Scheduler {
@@ -49,8 +49,8 @@ pub fn start(engine: &Arc<Engine>) {
     let (claimed, running) = Default::default();
     let scheduler = Arc::new(Scheduler { engine: Arc::clone(engine), claimed, running });
     engine.store.database().spawn(async move {
-        let duty = &scheduler.engine.events.duty;
-        duty.run(|| scheduler.has_work(), || scheduler.work()).await;
+        let task = &scheduler.engine.events.task;
+        task.run(|| scheduler.has_work(), || scheduler.work()).await;
     });
 }
 
@@ -66,8 +66,8 @@ fn owner(program: &StoredProgram) -> &str {
 
 /// Whether one more event of `owner` may start beside these.
 fn has_slot(running: &[(u64, String)], owner: &str) -> bool {
-    let held = running.iter().filter(|(_, it)| it == owner).count();
-    held < HELD_PER_FREE * RUNNING_MAX.saturating_sub(running.len())
+    let used = running.iter().filter(|(_, it)| it == owner).count();
+    used < USED_PER_FREE * RUNNING_MAX.saturating_sub(running.len())
 }
 
 /// A replica with `super_read_only` must not log the end of an event either.

@@ -90,7 +90,7 @@ const FOLDERS: [Layered; 6] = [
     Layered {
         root: "services/replication/src/",
         prefix: "crate::",
-        layers: &["gtid", "binlog", "identity", "duty", "source", "changefeed", "replica"],
+        layers: &["gtid", "binlog", "identity", "elected_task", "source", "changefeed", "replica"],
     },
     Layered {
         root: "services/replication/src/replica/",

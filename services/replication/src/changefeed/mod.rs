@@ -17,7 +17,7 @@ mod snapshot;
 pub use restored::producers;
 pub use snapshot::{ReadTables, Snapshot};
 
-use crate::duty::Duty;
+use crate::elected_task::ElectedTask;
 use crate::{COPY_PREFIX, Identity, database_error};
 use futures_util::future::{join_all, select};
 use handle::db::{self, Bucket, Database, Range, Version, Write};
@@ -42,7 +42,7 @@ pub struct Changefeeds {
     store: Store,
     db: Database,
     topics: Topics,
-    duty: Duty,
+    task: ElectedTask,
     behind: Gauge,
     broken: Gauge,
 }
@@ -142,7 +142,7 @@ impl Changefeeds {
             (store.database().clone(), |name, help| context.metrics().gauge(name, help, &[]));
         Arc::new(Changefeeds {
             topics: Topics::new(&db),
-            duty: Duty::new("sql-changefeeds", context),
+            task: ElectedTask::new("sql-changefeeds", context),
             behind: gauge(
                 "underpin_sql_changefeed_lag_transactions",
                 "How many transactions the slowest changefeed has yet to publish",
@@ -159,13 +159,13 @@ impl Changefeeds {
         self.db.spawn(async move {
             let first = Range::prefix("").limit(1);
             let has_work = || async { Ok(!this.db.range(&BUCKET, &first).await?.is_empty()) };
-            this.duty.run(has_work, || this.publish_all(&*tables)).await;
+            this.task.run(has_work, || this.publish_all(&*tables)).await;
         });
     }
 
     /// Lets this node look for changefeeds that a restore may have brought.
     pub fn wake(&self) {
-        self.duty.wake();
+        self.task.wake();
     }
 
     /// Creates a changefeed. A topic that does not exist is created with one partition.
@@ -205,7 +205,7 @@ impl Changefeeds {
             Err(db::Error::Conflict) => return Err(exists(topic)),
             result => result.map_err(database_error)?,
         };
-        self.duty.announce().await;
+        self.task.announce().await;
         Ok(())
     }
 

@@ -2,13 +2,13 @@
 
 use crate::replica::client::catalog::answered;
 use crate::replica::client::connection::{Connection, Flavor};
-use crate::replica::client::environment::Facts;
+use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::{coverage, triggers};
 use crate::replica::failover::fence;
 use crate::replica::import::copy::Copier;
 use crate::replica::import::plan::Plan;
-use crate::replica::import::semantics::{self, Doubt};
+use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::Target;
 use crate::replica::import::{mariadb, stale};
 use crate::replica::store::progress::Import;
@@ -23,7 +23,7 @@ const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin'
     'system_time_zone')";
 
 /// A row of `CHECK REPLICATION SOURCE`.
-pub struct Obstacle {
+pub struct Finding {
     /// Such as `TABLE` or `SETTING`. The guide lists them.
     pub kind: String,
     /// What it is about.
@@ -33,15 +33,15 @@ pub struct Obstacle {
 }
 
 #[derive(Default)]
-struct Report(Vec<Obstacle>);
+struct Report(Vec<Finding>);
 
 impl Copier<'_> {
     /// Changes nothing on either side.
-    pub async fn obstacles(&mut self, target: &mut dyn Target) -> Result<Vec<Obstacle>> {
+    pub async fn findings(&mut self, target: &mut dyn Target) -> Result<Vec<Finding>> {
         let filter = &self.source.filter.clone();
         let (mut report, mut plan) =
             (Report::default(), Plan::make(&mut self.connection, target, filter).await?);
-        plan.judge_views(target);
+        plan.check_views(target);
         let import = Import::read(&self.replica.db).await?.unwrap_or_default();
         for name in Copier::taken_databases(target, &plan, &import).await? {
             report.add("DATABASE", &name, format!("the database {name} exists here already"));
@@ -63,10 +63,10 @@ impl Copier<'_> {
         let value = |name: &str| variables.get(name).map_or("", String::as_str);
         report.add_settings(connection, &plan, &value).await?;
         report.add_stops(connection, &plan, &value).await?;
-        for Doubt { name, why } in semantics::of_plan(connection, target, &plan).await? {
+        for Caveat { name, why } in semantics::of_plan(connection, target, &plan).await? {
             report.add("MEANING", &name, format!("{name}: {why}"));
         }
-        for Doubt { name, why } in semantics::of_clients(connection, target).await? {
+        for Caveat { name, why } in semantics::of_clients(connection, target).await? {
             if !report.0.iter().any(|it| it.name == name) {
                 let effect = format!("clients may get other results here. {name}: {why}");
                 report.add("CLIENTS", &name, effect);
@@ -109,7 +109,7 @@ impl Copier<'_> {
 
 impl Report {
     fn add(&mut self, kind: &str, name: &str, effect: impl Into<String>) {
-        self.0.push(Obstacle { kind: kind.into(), name: name.into(), effect: effect.into() });
+        self.0.push(Finding { kind: kind.into(), name: name.into(), effect: effect.into() });
     }
 
     fn add_objects(&mut self, plan: &Plan, filter: &Filter, connection: &Connection) {
@@ -263,7 +263,7 @@ impl Report {
         plan: &Plan,
         value: &(impl Fn(&str) -> &'a str + Sync),
     ) -> Result<()> {
-        let facts = Facts::ask(connection, false).await?;
+        let env = Environment::ask(connection, false).await?;
         // Asking has changed the session's time zone.
         connection.query(crate::replica::client::catalog::SETTINGS).await?;
         let mut add =
@@ -274,7 +274,7 @@ impl Report {
                 "binlog_format",
                 &format!("at statements whose results could differ here; {advice}"),
             );
-            let triggers = facts.triggers();
+            let triggers = env.triggers();
             if plan.tables().any(|it| !triggers.are_shown(&it.object.name)) {
                 let what = "at statements on tables whose triggers the source hides; grant TRIGGER";
                 add("TRIGGER", &format!("{what} to the user, or {advice}"));
@@ -299,7 +299,7 @@ impl Report {
                 }
             }
         }
-        if !facts.knows_zone() {
+        if !env.knows_zone() {
             let zone = value("system_time_zone");
             let what =
                 format!("at statements in the system time zone {zone}, which is not known here");

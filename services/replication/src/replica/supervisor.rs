@@ -74,7 +74,7 @@ impl Supervisor {
             )
             .await;
         };
-        self.replica.duty.run(has_source, roles).await;
+        self.replica.task.run(has_source, roles).await;
     }
 
     /// Runs a role whenever it is started.
@@ -101,7 +101,7 @@ impl Supervisor {
         let (replica, db, mut pause) = (&*self.replica, &self.replica.db, POLL / 4);
         let mut evictions = 0;
         loop {
-            while !replica.duty.is_certain() {
+            while !replica.task.is_certain() {
                 db.sleep(POLL).await;
             }
             let began = db.now();
@@ -114,7 +114,7 @@ impl Supervisor {
                 Kind::Copier => recopier::run(replica, config, &self.open_session).await,
             };
             let Err(error) = result else { return };
-            if !replica.duty.is_certain() {
+            if !replica.task.is_certain() {
                 continue;
             }
             let stops = match kind {

@@ -82,21 +82,21 @@ fn write(
     let (name, finds) = (quote_name(&table.name.name), all(equals, &key)?);
     let (holds, applies) = (all(is_identical, columns)?, all(is_identical, inputs)?);
     // Without a key, each assertion would make the replica scan the table.
-    let mut obstacle = key.is_empty().then_some("need a primary key");
+    let mut problem = key.is_empty().then_some("need a primary key");
     for at in columns {
         if virtual_dates::is_unverifiable(session, txn, [table, table], row, *at)? {
-            obstacle.get_or_insert("may differ for a zero or invalid date");
+            problem.get_or_insert("may differ for a zero or invalid date");
         }
     }
     // With FOR UPDATE, the replica's filters treat the statement as they treat the table's rows.
-    let query = match (obstacle, inputs) {
+    let query = match (problem, inputs) {
         (Some(_), _) => format!("FALSE FROM {name} LIMIT 1"),
         (_, []) => format!("{holds} FROM {name} t WHERE {finds}"),
         _ => format!(
             "COUNT(*) = 0 FROM {name} t WHERE {finds} AND {applies} AND ({holds}) IS NOT TRUE"
         ),
     };
-    let failure = obstacle.unwrap_or("differ from the source");
+    let failure = problem.unwrap_or("differ from the source");
     // UUID_TO_BIN fails with its argument in the message.
     let text = format!(
         "DO UUID_TO_BIN(IF((SELECT {query} FOR UPDATE), NULL, 'generated columns {failure}'))"

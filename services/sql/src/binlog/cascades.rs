@@ -24,7 +24,7 @@ pub fn check(catalog: &Catalog, child: &Table, row: &[Value]) -> Result<()> {
                 lengths, digits or collations, which MySQL does not run; \
                 give both the same type"
             }
-            () if keys().any(|other| is_rival(key, other)) => {
+            () if keys().any(|other| conflicts(key, other)) => {
                 "beside another action on the same column, since MySQL \
                 may run the other first; drop one of the keys"
             }
@@ -52,7 +52,7 @@ fn is_stored_alike(own: &Type, other: &Type, value: &Value) -> bool {
 }
 
 /// InnoDB follows the keys of one parent in the order of its indexes.
-fn is_rival(key: &ForeignKey, other: &ForeignKey) -> bool {
+fn conflicts(key: &ForeignKey, other: &ForeignKey) -> bool {
     key.parent == other.parent
         && key.parent_columns != other.parent_columns
         && key.columns.iter().any(|it| other.columns.contains(it))

@@ -4,7 +4,7 @@
 //! dates depend on `time_zone` and `sql_mode`, and a row does not remember which it was written
 //! with. So settings are tried until some give its values, and the binlog carries these.
 
-use super::doubts;
+use super::expressions;
 use crate::schema::expression;
 use crate::session::Session;
 use crate::session::binlog::{Analysis, Generator, Zones};
@@ -42,15 +42,15 @@ pub fn settings_to_log(
         return Ok(None);
     }
     let Analysis { zones, has_dates, .. } = *analysis(session, &table)?;
-    let uses_system =
-        zones == Zones::System || zones == Zones::Names && doubts::has_system_zone(&table, row);
+    let uses_system = zones == Zones::System
+        || zones == Zones::Names && expressions::has_system_zone(&table, row);
     if after.is_some() && uses_system {
         return Ok(stop);
     }
     // A row that is repeated after ALTER TABLE has not been computed again.
     let may_differ = session.replay.copies_rows
         || before == after
-        || doubts::matches_patterns(&table)
+        || expressions::matches_patterns(&table)
             && session.variables.context(0).mode.has(SqlMode::NO_BACKSLASH_ESCAPES);
     if !has_dates && !is_given && !may_differ && zones == Zones::Offsets {
         return Ok(None);
@@ -58,7 +58,7 @@ pub fn settings_to_log(
     let excluded = modes_that_damage_indexes(&table, before.into_iter().chain(after).flatten());
     Ok(match find_settings_without(session, txn, &table, (row, &columns), excluded)? {
         Some((zone, mode)) if zones == Zones::Names => {
-            doubts::zone_name(&zone).map(|name| (name, mode)).or(stop)
+            expressions::zone_name(&zone).map(|name| (name, mode)).or(stop)
         }
         Some(settings) => has_dates.then_some(settings),
         None => stop,
@@ -100,12 +100,12 @@ pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysi
     let (mut unlisted, mut inputs) = (Vec::new(), Vec::new());
     for (at, column) in table.columns.iter().enumerate() {
         let Some(generated) = &column.generated else { continue };
-        unlisted.extend(doubts::unlisted_call(table, column)?.map(|_| at));
+        unlisted.extend(expressions::unlisted_call(table, column)?.map(|_| at));
         let given =
             expression::inputs(table, &generated.expression).filter(|it| it.generated.is_none());
         inputs.push((at, given.map(|it| table.position(it.id)).collect()));
     }
-    let zones = if has_stored(table) { doubts::zones(table)? } else { Zones::Offsets };
+    let zones = if has_stored(table) { expressions::zones(table)? } else { Zones::Offsets };
     let (has_dates, table) = (involves_dates(table), Arc::clone(table));
     kept.truncate(TABLES_KEPT - 1);
     kept.insert(0, Arc::new(Analysis { table, unlisted, inputs, has_dates, zones }));
@@ -154,7 +154,7 @@ pub fn find_settings_without(
     Ok(found)
 }
 
-/// The most doubtful date that an expression reads or makes.
+/// The least valid date that an expression reads or makes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum DatesMet {
     /// All of them exist.
@@ -177,7 +177,7 @@ pub fn dates_met(
     let writer = match generator.writers.entry(UTC.into()) {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => {
-            entry.insert(isolated_writer(session, table, &doubts::binding_context())?)
+            entry.insert(isolated_writer(session, table, &expressions::binding_context())?)
         }
     };
     let mut makes_one = false;
@@ -272,7 +272,7 @@ fn depends_on_writer(table: &Table) -> bool {
     let mut expressions =
         table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
     involves_dates(table)
-        || doubts::matches_patterns(table)
+        || expressions::matches_patterns(table)
         || expressions.any(|it| expression::inputs(table, it).any(is_padded))
 }
 

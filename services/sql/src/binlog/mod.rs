@@ -3,7 +3,7 @@
 pub mod assertion;
 pub mod cascades;
 pub mod comments;
-pub mod doubts;
+pub mod expressions;
 pub mod followers;
 pub mod generated;
 pub mod known;
@@ -81,7 +81,7 @@ pub async fn definition(
     txn: &Transaction,
     (database, text): (Option<String>, &[u8]),
 ) -> Result<()> {
-    session.replay.store_claim(txn).await?;
+    session.replay.store_checkpoint(txn).await?;
     if !session.variables.logs_changes {
         return Ok(());
     }

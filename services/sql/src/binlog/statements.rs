@@ -22,12 +22,12 @@ type Used = (Privilege, TableName, Option<String>);
 /// Call this before a write runs. What it finds fails the write only if that is going to be logged.
 pub async fn prepare(session: &mut Session, statement: &Statement, text: &[u8]) -> Result<()> {
     session.refresh().await?;
-    let verdict = judge(session, statement).unwrap_or_else(|error| Err(error.message));
+    let verdict = shape_of(session, statement).unwrap_or_else(|error| Err(error.message));
     session.binlog.statement = Some((bytes::Bytes::copy_from_slice(text), verdict));
     Ok(())
 }
 
-fn judge(session: &mut Session, statement: &Statement) -> Result<Verdict> {
+fn shape_of(session: &mut Session, statement: &Statement) -> Result<Verdict> {
     let cx = &session.new_context();
     let plan = session.plan(statement, cx, &[]).0?;
     let tables = &Vec::from_iter(plan.named_tables().map(|(table, _)| table));
@@ -65,10 +65,10 @@ pub fn record(
         }
         () if txn.isolation() == Isolation::ReadCommitted => "runs under READ COMMITTED",
         () if !used.iter().all(|(_, name, _)| is_table(name)) => "uses a view or a temporary table",
-        () if let Some(why) = obstacle(session, plan) => why,
+        () if let Some(why) = unsafe_part(session, plan) => why,
         () => {
-            let doubt = verdict.clone().map_or_else(Some, |shape| doubtful_warning(shape, cx));
-            if let Some(part) = doubt {
+            let dependency = verdict.clone().map_or_else(Some, |shape| unsafe_warning(shape, cx));
+            if let Some(part) = dependency {
                 return Err(refusal(&format!("depends on {part}")));
             }
             let query = super::query(session, cx, session.database.clone(), text.clone());
@@ -78,7 +78,7 @@ pub fn record(
     Err(refusal(why))
 }
 
-fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
+fn unsafe_part(session: &Session, plan: &Plan) -> Option<&'static str> {
     let written = Vec::from_iter(plan.tables().iter().filter(|(_, written)| *written));
     let [(table, _)] = &written[..] else { return Some("changes several tables") };
     match () {
@@ -94,13 +94,13 @@ fn obstacle(session: &Session, plan: &Plan) -> Option<&'static str> {
 }
 
 /// Servers store different substitutes for a value that does not fit. The warnings stay in `cx`.
-pub fn doubtful_warning(shape: Shape, cx: &Context) -> Option<String> {
+pub fn unsafe_warning(shape: Shape, cx: &Context) -> Option<String> {
     let is_strict = cx.mode.is_strict() && !shape.ignores;
     let (count, warnings) = (cx.warning_count(), cx.take_warnings());
-    let doubtful = warnings
+    let found = warnings
         .iter()
         .find(|it| it.level != Level::Note && !HARMLESS_WARNINGS.contains(&it.error.code));
-    let reason = match doubtful {
+    let reason = match found {
         _ if shape.is_checksum => None,
         Some(it) => Some(format!("what a server does after \"{}\"", it.error.message)),
         None if count > warnings.len() && !is_strict && !shape.is_checked => {

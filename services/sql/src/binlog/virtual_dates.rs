@@ -3,7 +3,7 @@
 //! What such a column shows depends on its reader's mode, so a value that both servers give under
 //! one mode proves nothing. That holds for the calls that are not [known](super::known).
 
-use super::doubts::binding_context;
+use super::expressions::binding_context;
 use super::generated::{self, DatesMet};
 use crate::schema::expression;
 use crate::session::Session;

@@ -99,15 +99,14 @@ impl Import<'_> {
         Ok(left_out)
     }
 
-    /// Reports all obstacles, and then fails if one of them rules the import out.
+    /// Reports all findings, and then fails if one of them rules the import out.
     fn check(&self, cluster: &Cluster) -> Result<(), Failed> {
         let (mut fatal, follows) = (Vec::new(), self.follows || self.only_checks);
         let mut is_uncertain = false;
-        for obstacle in cluster.rows("CHECK REPLICATION SOURCE")? {
+        for finding in cluster.rows("CHECK REPLICATION SOURCE")? {
             // An older node names no effect.
-            let (kind, name) = (&obstacle["Kind"], &obstacle["Name"]);
-            let effect =
-                obstacle.get("Effect").cloned().unwrap_or_else(|| format!("{kind} {name}"));
+            let (kind, name) = (&finding["Kind"], &finding["Name"]);
+            let effect = finding.get("Effect").cloned().unwrap_or_else(|| format!("{kind} {name}"));
             match kind.as_str() {
                 "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" if !follows => {}
                 "SETTING" | "DATABASE" | "FILTER" => fatal.push(effect),
@@ -136,9 +135,9 @@ impl Import<'_> {
         if different.is_empty() {
             let (flag, verdict) = match (tables.len(), uncertain.len()) {
                 (same, 0) => ("", format!("all {same} tables are the same")),
-                (same, doubts) => (
+                (same, uncertain) => (
                     " --accept-uncertain",
-                    format!("{same} tables are the same, and {doubts} objects are uncertain"),
+                    format!("{same} tables are the same, and {uncertain} objects are uncertain"),
                 ),
             };
             report::say(&format!(

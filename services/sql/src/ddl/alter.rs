@@ -9,7 +9,7 @@
 //! | copy | everything else |
 //!
 //! A copy, and a check of all rows, is a [`rebuild`] during which writes go on. In the few cases
-//! that [`obstacle`] names, the statement keeps its lock instead, and uses [`copy`].
+//! that [`reason_to_lock`] names, the statement keeps its lock instead, and uses [`copy`].
 
 use super::operation::Operation;
 use super::replica_safety::{self, changefeeds};
@@ -89,7 +89,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     }
     if is_copied || is_forced || may_be_stale || unchecked.is_some() {
         let has_rows = has_rows(op, &old.table).await?;
-        match obstacle(&old.table, &alteration.new, unchecked.as_ref()) {
+        match reason_to_lock(&old.table, &alteration.new, unchecked.as_ref()) {
             None if has_rows && !requires(changes, Requirement::Lock) => {
                 let rows = match () {
                     () if is_copied => RowWork::Convert,
@@ -251,7 +251,11 @@ pub(super) fn locked_tables(
 }
 
 /// Why writes must wait while the rows are copied or checked, if they must.
-fn obstacle(old: &Table, new: &StoredTable, unchecked: Option<&Table>) -> Option<&'static str> {
+fn reason_to_lock(
+    old: &Table,
+    new: &StoredTable,
+    unchecked: Option<&Table>,
+) -> Option<&'static str> {
     Some(match () {
         () if old.temporary => "the table is temporary",
         () if unchecked.is_some_and(|it| !it.foreign_keys.is_empty()) => {

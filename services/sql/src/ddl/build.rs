@@ -68,7 +68,7 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
         .map_err(store_error)?;
     let mut edit = op.edit().await?;
     edit.put_table(new.clone())?;
-    op.session.replay.store_claim(edit.transaction()).await?;
+    op.session.replay.store_checkpoint(edit.transaction()).await?;
     edit.commit().await?;
     op.session.replay.note_stored();
     run(op, &new).await

@@ -128,7 +128,7 @@ impl<'a> Operation<'a> {
         self.publish_as(edit, self.session.database.clone(), text).await
     }
 
-    /// The same for a statement about a database, by whose name a replica's filters judge it.
+    /// The same for a statement about a database, whose name a replica's filters look at.
     pub async fn publish_database(&mut self, edit: Edit, name: &str) -> Result<()> {
         self.session.locks.fence(edit.transaction());
         self.publish_as(edit, Some(name.to_owned()), self.text).await

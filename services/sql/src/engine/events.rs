@@ -2,13 +2,13 @@
 
 use crate::restore::EVENTS_BUCKET;
 use handle::db::{Database, Error};
-use replication::Duty;
+use replication::ElectedTask;
 use sql_query::store_error;
 
 const MARK: &str = "used";
 
 pub struct Events {
-    pub duty: Duty,
+    pub task: ElectedTask,
     /// Whether the node serves a backup, and so neither runs events nor disables them.
     pub are_frozen: bool,
     db: Database,
@@ -18,7 +18,7 @@ impl Events {
     pub fn new(context: &kit::Context) -> Events {
         let are_frozen = context.settings().numbers.contains_key(crate::settings::SERVES_BACKUP);
         Events {
-            duty: Duty::new("sql-events", context),
+            task: ElectedTask::new("sql-events", context),
             are_frozen,
             db: context.database().clone(),
         }

@@ -130,7 +130,7 @@ impl Engine {
         }
         if seen_version == 0 && catalog.version > 0 {
             self.replication.wake();
-            self.events.duty.wake();
+            self.events.task.wake();
             let engine = Arc::clone(self);
             // If this fails, it is tried again before new scratch data is written.
             self.store.database().spawn(async move { engine.scratch.sweep_once().await });

@@ -116,9 +116,9 @@ fn routine_grants(account: &Account, rules: &[String]) -> Vec<Row> {
     let mut rows = Vec::new();
     for ((database, kind, name), given) in actions {
         let labels = [(EXECUTE.name, "Execute"), (ALTER_ROUTINE.name, "Alter Routine")];
-        let held = labels.into_iter().filter(|it| given.contains(it.0) || given.contains("*"));
-        let held = Vec::from_iter(held.map(|(_, label)| label)).join(",");
-        rows.push(row![&*account.host, database, &*account.name, name, kind, "", held, NULL]);
+        let granted = labels.into_iter().filter(|it| given.contains(it.0) || given.contains("*"));
+        let granted = Vec::from_iter(granted.map(|(_, label)| label)).join(",");
+        rows.push(row![&*account.host, database, &*account.name, name, kind, "", granted, NULL]);
     }
     rows
 }

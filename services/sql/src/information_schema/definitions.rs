@@ -57,14 +57,17 @@ pub fn columns(session: &Session, catalog: &Catalog, object: &Object) -> Vec<Row
 }
 
 pub fn table_columns(session: &Session, table: &Table, cx: &Context) -> Vec<Row> {
-    let held = [access::SELECT, access::INSERT, access::UPDATE, access::REFERENCES];
-    let held = held.iter().filter(|action| match &*table.name.database {
+    let granted = [access::SELECT, access::INSERT, access::UPDATE, access::REFERENCES];
+    let granted = granted.iter().filter(|action| match &*table.name.database {
         INFORMATION_SCHEMA => **action == access::SELECT,
         _ => table.temporary || session.access.may(action, &table.name),
     });
-    let held = Vec::from_iter(held.map(|action| action.name)).join(",");
+    let granted = Vec::from_iter(granted.map(|action| action.name)).join(",");
     let shown = table.columns.iter().filter(|column| !columns::is_hidden(column));
-    (1..).zip(shown).map(|(number, column)| column_row(table, column, number, &held, cx)).collect()
+    (1..)
+        .zip(shown)
+        .map(|(number, column)| column_row(table, column, number, &granted, cx))
+        .collect()
 }
 
 pub fn view_columns(session: &Session, catalog: &Catalog, stored: &StoredView) -> Result<Vec<Row>> {

@@ -16,7 +16,7 @@ use crate::syntax::{self, Statement};
 use crate::text::quote_string;
 use crate::{ddl, execution};
 use futures_util::future::BoxFuture;
-use replication::replica::{self, Changes, Claim, ForeignKey, Target, Triggers};
+use replication::replica::{self, Changes, Checkpoint, ForeignKey, Target, Triggers};
 use replication::{Query, RowChange, Setting};
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
@@ -179,12 +179,16 @@ impl replica::Session for Applier {
         })
     }
 
-    fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>> {
+    fn define<'a>(
+        &'a mut self,
+        query: &'a Query,
+        checkpoint: Checkpoint,
+    ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let text = decode(query);
-            self.session.replay.set_claim(Some(claim));
+            self.session.replay.set_checkpoint(Some(checkpoint));
             let result = self.change_definition(query, &text).await;
-            self.session.replay.set_claim(None);
+            self.session.replay.set_checkpoint(None);
             result.map_err(|error| within(&text, error))
         })
     }

@@ -7,7 +7,7 @@ use crate::ddl::{alter, references};
 use crate::session::Session;
 use crate::syntax::change::Change;
 use replication::Query;
-use replication::replica::Claim;
+use replication::replica::Checkpoint;
 use sql_query::Plan;
 use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, TableName, same_name};
 use sql_query::syntax::{Token, TokenWithSpan};
@@ -34,7 +34,7 @@ pub fn check_change(
         || query.is_mariadb && may_copy && (is_lost || own().any(drops))
     {
         return Err(Error::new(
-            Claim::UNREPAIRABLE,
+            Checkpoint::UNREPAIRABLE,
             "After RENAME or MariaDB's DROP CONSTRAINT together with other changes, the \
              source may run other cascades than it shows; repair its foreign keys, make the \
              changes here one by one, and skip the statement",
@@ -139,7 +139,7 @@ pub fn check_reads(
                 && !is_unique(table, &key.parent_columns)
         };
         for child in tables.map(|it| &*it.table) {
-            if deletes && has_rival_keys(child, is_reached)
+            if deletes && has_conflicting_keys(child, is_reached)
                 || has("UPDATE") && child.foreign_keys.iter().any(is_chained)
             {
                 return refuse(Some("the order in which its rows run their cascades".into()));
@@ -150,7 +150,7 @@ pub fn check_reads(
 }
 
 /// Whether one key can set a column to NULL by which another key would have found the row.
-fn has_rival_keys(child: &Table, is_reached: impl Fn(&TableName) -> bool) -> bool {
+fn has_conflicting_keys(child: &Table, is_reached: impl Fn(&TableName) -> bool) -> bool {
     let keys = Vec::from_iter(child.foreign_keys.iter().filter(|key| is_reached(&key.parent)));
     let hides = |key: &ForeignKey, other: &ForeignKey| {
         let has_same_parent_row = key.columns == other.columns

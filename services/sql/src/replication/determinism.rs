@@ -39,7 +39,7 @@ pub fn check_outcome(
     refuse((shape.is_unordered && insert_id.is_some()).then(|| ORDER.into()))?;
     let lacks_id = outcome.generated_id.is_some() && insert_id.is_none();
     refuse(lacks_id.then(|| "an id that the source has not logged".into()))?;
-    refuse(statements::doubtful_warning(shape, cx))
+    refuse(statements::unsafe_warning(shape, cx))
 }
 
 /// A statement event lacks what the source's triggers did, because a replica is to run its own.

@@ -18,7 +18,7 @@ pub fn warn(seen: &mut Seen, is_mariadb: bool, table: &Arc<Table>) -> Result<()>
         if !seen.insert((table.id, column.id, expression)) {
             continue;
         }
-        let cx = &crate::binlog::doubts::binding_context();
+        let cx = &crate::binlog::expressions::binding_context();
         if is_mariadb || known::dependency(table, column, cx)?.is_some() {
             warn_of_virtual_column(&table.name, &column.name);
         }

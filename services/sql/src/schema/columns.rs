@@ -131,7 +131,7 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
 const SHORTER_TEXTS: [Kind; 3] = [Kind::TinyText, Kind::Text, Kind::MediumText];
 
 /// The smallest kind of TEXT for the characters of a column that CONVERT TO has converted.
-fn holding(old: &Type, collation: Collation) -> Kind {
+fn smallest_text(old: &Type, collation: Collation) -> Kind {
     if old.is_text() && old.is_blob() {
         return old.kind;
     }
@@ -159,7 +159,7 @@ fn define(
     }
     let is_sized = SHORTER_TEXTS.contains(&declaration.kind) && declaration.length.is_none();
     if let Some(old) = old.as_ref().filter(|_| converted.is_some() && is_sized) {
-        declaration.kind = holding(&old.ty, declaration.collation);
+        declaration.kind = smallest_text(&old.ty, declaration.collation);
     }
     declaration.labels = storable(&declaration.labels, declaration.collation.charset());
     let ty = match spec.ty.geometry {

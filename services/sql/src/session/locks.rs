@@ -241,7 +241,7 @@ fn mark_key(table: &TableName) -> Bytes {
 /// Returns a transaction to hold the locks of tables.
 async fn begin_locking(session: &mut Session) -> Result<Transaction> {
     if session.locks.everything.is_none() {
-        let sentinel = session.store.lock_name(b"witness", Mode::Shared, Wait::No).await;
+        let sentinel = session.store.lock_name(b"sentinel", Mode::Shared, Wait::No).await;
         session.locks.sentinel = Some(sentinel.map_err(store_error)?);
     }
     Ok(session.store.begin(Isolation::ReadCommitted))

@@ -1,6 +1,6 @@
 //! All that ordinary statements know of the replica's applier and of imports, which set it.
 
-use replication::replica::Claim;
+use replication::replica::Checkpoint;
 use sql_query::schema::TableName;
 use sql_store::Transaction;
 use sql_types::{Collation, Context, Error, Result};
@@ -11,7 +11,7 @@ pub struct Replay {
     /// Where the running definition came from, if it is replicated.
     pub origin: Option<Vec<u8>>,
     /// The position that goes with the applier's running statement, and whether it is stored.
-    claim: Option<(Claim, bool)>,
+    checkpoint: Option<(Checkpoint, bool)>,
     /// Whether the session stores values of generated columns that another server has computed.
     pub copies_rows: bool,
     /// Whether the applier's last rows came from a cluster.
@@ -26,15 +26,15 @@ pub struct Replay {
 
 impl Replay {
     /// Begins a definition of the source, or with `None` ends it.
-    pub fn set_claim(&mut self, claim: Option<Claim>) {
-        self.origin = claim.as_ref().map(Claim::origin);
-        self.claim = claim.map(|it| (it, false));
+    pub fn set_checkpoint(&mut self, checkpoint: Option<Checkpoint>) {
+        self.origin = checkpoint.as_ref().map(Checkpoint::origin);
+        self.checkpoint = checkpoint.map(|it| (it, false));
     }
 
     /// Moves the applier's position past the running statement, if that is the applier's.
-    pub async fn store_claim(&self, txn: &Transaction) -> Result<()> {
-        match &self.claim {
-            Some((claim, false)) => claim.store(txn).await,
+    pub async fn store_checkpoint(&self, txn: &Transaction) -> Result<()> {
+        match &self.checkpoint {
+            Some((checkpoint, false)) => checkpoint.store(txn).await,
             _ => Ok(()),
         }
     }
@@ -42,7 +42,7 @@ impl Replay {
     /// Call this when that transaction has committed and the statement goes on. An index build does
     /// that, because it is finished by another node if this one dies.
     pub fn note_stored(&mut self) {
-        self.claim.iter_mut().for_each(|(_, is_stored)| *is_stored = true);
+        self.checkpoint.iter_mut().for_each(|(_, is_stored)| *is_stored = true);
     }
 
     pub fn is_replicated(&self) -> bool {
@@ -51,7 +51,7 @@ impl Replay {
 
     /// Whether the applier's running statement comes from a binlog that an archive has saved.
     pub fn replays_saved(&self) -> bool {
-        self.claim.as_ref().is_some_and(|it| it.0.is_saved())
+        self.checkpoint.as_ref().is_some_and(|it| it.0.is_saved())
     }
 
     /// Fails if the applier's statement has converted a time of the repeated hour since the last call.

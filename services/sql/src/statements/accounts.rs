@@ -134,17 +134,17 @@ impl<'a> Accounts<'a> {
     }
 
     /// The accounts after the FROM of a REVOKE. `unknown` makes the error for a missing one.
-    pub fn holders<'u, 'd>(
+    pub fn grantees<'u, 'd>(
         &self,
         directory: &'d Directory,
         users: &'u [User],
         tolerance: Tolerance,
         unknown: fn(&User) -> Error,
     ) -> Result<Vec<(&'u User, &'d Account)>> {
-        let mut holders = Vec::new();
+        let mut grantees = Vec::new();
         for user in users {
             match self.find(directory, user) {
-                Some(account) => holders.push((user, account)),
+                Some(account) => grantees.push((user, account)),
                 None if tolerance.of_users => {
                     let name = user.name.as_deref().unwrap_or_default();
                     let message = format!("Authorization ID {name} does not exist.");
@@ -153,7 +153,7 @@ impl<'a> Accounts<'a> {
                 None => return Err(unknown(user)),
             }
         }
-        Ok(holders)
+        Ok(grantees)
     }
 
     pub fn is_own(&self, account: &Account) -> bool {
@@ -291,7 +291,7 @@ impl<'a> Accounts<'a> {
         // All accounts are checked before the first one is changed.
         let (directory, mut changes) = (self.read(), Vec::new());
         let creators = Creators::read(&*self.engine.newest_catalog().await?, &directory);
-        for (user, account) in self.holders(&directory, &grant.users, tolerance, no_grant)? {
+        for (user, account) in self.grantees(&directory, &grant.users, tolerance, no_grant)? {
             if account.user.administrator {
                 return Err(Error::unsupported("REVOKE from a user with +@all ~*"));
             }

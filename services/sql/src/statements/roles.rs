@@ -73,8 +73,8 @@ pub async fn revoke(
             found.extend(find(accounts, &directory, std::slice::from_ref(role), 3523)?);
         }
     }
-    let holders = accounts.holders(&directory, users, tolerance, |user| unknown(3523, user))?;
-    for (_, grantee) in holders {
+    let grantees = accounts.grantees(&directory, users, tolerance, |user| unknown(3523, user))?;
+    for (_, grantee) in grantees {
         let revoke = found.iter().flat_map(|role| rules_of(&role.user.name)).collect();
         accounts.change(&grantee.user.name, UserChange { revoke, ..<_>::default() }).await?;
     }
@@ -84,10 +84,10 @@ pub async fn revoke(
 /// Takes a role from all that have it.
 pub async fn forget(accounts: &Accounts<'_>, role: &str) -> Result<()> {
     let directory = accounts.read();
-    let holders = Vec::from_iter(directory.all().filter(|it| it.roles.contains(role)));
-    for holder in holders {
+    let grantees = Vec::from_iter(directory.all().filter(|it| it.roles.contains(role)));
+    for grantee in grantees {
         let revoke = rules_of(role).into();
-        accounts.change(&holder.user.name, UserChange { revoke, ..<_>::default() }).await?;
+        accounts.change(&grantee.user.name, UserChange { revoke, ..<_>::default() }).await?;
     }
     Ok(())
 }

@@ -34,8 +34,8 @@ pub async fn grants(
     let name = accounts.shown_name(account);
     let grantee = format!("{}@{}", quote_name(name), quote_name(&account.host));
     let creators = Creators::read(&*session.engine.newest_catalog().await?, &directory);
-    let holders = [vec![account], directory.closure(&active)].concat();
-    let rules = Vec::from_iter(holders.into_iter().flat_map(|it| creators.with_grants(it)));
+    let grantees = [vec![account], directory.closure(&active)].concat();
+    let rules = Vec::from_iter(grantees.into_iter().flat_map(|it| creators.with_grants(it)));
     let mut lines = match account.user.administrator {
         true => vec![format!("GRANT {ALL} ON *.* TO {grantee} WITH GRANT OPTION")],
         false => privilege_lines(&rules, &grantee),

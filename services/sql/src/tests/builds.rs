@@ -135,11 +135,11 @@ async fn a_session_that_has_lost_its_named_lock_cannot_write() {
     // The first node that is used keeps the locks.
     run(&mut session(&engine(&cluster, 1)).await, "CREATE TABLE t (a INT)").await.unwrap();
     let survivor = engine(&cluster, 2);
-    let (mut holder, mut rival) = (session(&survivor).await, session(&survivor).await);
+    let (mut holder, mut waiter) = (session(&survivor).await, session(&survivor).await);
     assert_eq!(run(&mut holder, "SELECT GET_LOCK('job', 0)").await.unwrap(), "1");
     super::lost_locks::fail_over(&cluster).await;
-    until(&mut rival, "SELECT GET_LOCK('job', 0)", "1").await;
+    until(&mut waiter, "SELECT GET_LOCK('job', 0)", "1").await;
     assert_eq!(run(&mut holder, "INSERT INTO t VALUES (1)").await.unwrap_err().code, 1213);
     assert!(holder.process.is_killed());
-    assert_eq!(run(&mut rival, "SELECT COUNT(*) FROM t").await.unwrap(), "0");
+    assert_eq!(run(&mut waiter, "SELECT COUNT(*) FROM t").await.unwrap(), "0");
 }

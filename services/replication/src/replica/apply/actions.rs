@@ -5,7 +5,7 @@ use crate::binlog::query::{Query, Setting};
 use crate::binlog::statement::Statement;
 use crate::binlog::table::{Rows, TableMap, damaged};
 use crate::binlog::text;
-use crate::replica::client::environment::Facts;
+use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::{Filter, SYSTEM_DATABASES};
 use crate::replica::sql_text::subject::Subject;
 use crate::replica::store::relay::{Gtid, Relayed};
@@ -60,7 +60,7 @@ struct Rollbacks {
 }
 
 /// The statement of an event, if it changes a definition.
-pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Option<Query>> {
+pub fn definition(relayed: &Relayed, event: &Event, env: &Environment) -> Result<Option<Query>> {
     if event.kind != event::QUERY {
         return Ok(None);
     }
@@ -79,9 +79,9 @@ pub fn definition(relayed: &Relayed, event: &Event, facts: &Facts) -> Result<Opt
     if control(&query.text).is_some() || changes_rows(&query) || query.text.starts_with(b"XA ") {
         return Ok(None);
     }
-    facts.resolve_temporary(&mut query);
-    facts.add_settings(&mut query);
-    facts.resolve_zone(&mut query).map(|()| Some(query))
+    env.resolve_temporary(&mut query);
+    env.add_settings(&mut query);
+    env.resolve_zone(&mut query).map(|()| Some(query))
 }
 
 /// MySQL puts these words before the table's options, and a cluster at the end.
@@ -119,7 +119,7 @@ impl Reader {
         &mut self,
         relayed: &Relayed,
         events: &[Event],
-        facts: &Facts,
+        env: &Environment,
         filter: &Filter,
     ) -> Result<Vec<Action<Encoded>>> {
         let mut actions = Vec::new();
@@ -132,9 +132,9 @@ impl Reader {
                     map.is_mariadb = matches!(relayed.gtid, Gtid::MariaDb { .. });
                     self.maps.insert(map.id, (Arc::new(map), copy));
                 }
-                kind if Rows::is_rows(kind) => actions.extend(self.rows(event, facts, filter)?),
+                kind if Rows::is_rows(kind) => actions.extend(self.rows(event, env, filter)?),
                 event::INTVAR | event::USER_VARIABLE => self.context.push(event.clone()),
-                event::QUERY => actions.extend(self.statement(relayed, event, facts, filter)?),
+                event::QUERY => actions.extend(self.statement(relayed, event, env, filter)?),
                 _ => return Err(unsupported(event)),
             }
             self.count += 1;
@@ -145,7 +145,7 @@ impl Reader {
     fn rows(
         &self,
         event: &Event,
-        facts: &Facts,
+        env: &Environment,
         filter: &Filter,
     ) -> Result<Option<Action<Encoded>>> {
         let rows = Rows::from_event(event).map_err(damaged)?;
@@ -155,7 +155,7 @@ impl Reader {
         let no_map = || Error::new(1610, "a row event has no table map");
         let (map, map_event) = self.maps.get(&rows.table_id).ok_or_else(no_map)?;
         if !filter.has_table(&map.name) {
-            return filter.check_left_out(&map.name, facts).map(|()| None);
+            return filter.check_left_out(&map.name, env).map(|()| None);
         }
         let is_replicated = !SYSTEM_DATABASES.contains(&map.name.database.as_str());
         let events = vec![map_event.clone(), event.clone()];
@@ -166,14 +166,14 @@ impl Reader {
         &mut self,
         relayed: &Relayed,
         event: &Event,
-        facts: &Facts,
+        env: &Environment,
         filter: &Filter,
     ) -> Result<Option<Action<Encoded>>> {
         let mut query = query(relayed, event)?;
         if let Some(action) = control(&query.text) {
             match &action {
                 Action::Savepoint(name) => *self.savepoints.entry(name.clone()).or_default() += 1,
-                Action::RollbackTo(name) => check_savepoint(&self.savepoints, name, facts)?,
+                Action::RollbackTo(name) => check_savepoint(&self.savepoints, name, env)?,
                 _ => {}
             }
             return Ok(Some(action));
@@ -183,11 +183,11 @@ impl Reader {
             return Err(unsupported(event));
         }
         let context = std::mem::take(&mut self.context);
-        if is_filtered(&query, facts, filter)? {
+        if is_filtered(&query, env, filter)? {
             return Ok(None);
         }
-        facts.resolve_zone(&mut query)?;
-        facts.add_settings(&mut query);
+        env.resolve_zone(&mut query)?;
+        env.add_settings(&mut query);
         if self.rollbacks.contains(self.count) && !query.settings.contains(&Setting::RolledBack) {
             query.settings.push(Setting::RolledBack);
         }
@@ -221,7 +221,7 @@ impl Rollbacks {
 }
 
 /// Whether a statement changes only a table that the filter leaves out, or one of the source's own.
-fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
+fn is_filtered(query: &Query, env: &Environment, filter: &Filter) -> Result<bool> {
     // Most statements are not worth reading.
     let may_name = |name: &&str| {
         query.database.as_deref() == Some(*name)
@@ -233,16 +233,20 @@ fn is_filtered(query: &Query, facts: &Facts, filter: &Filter) -> Result<bool> {
             Ok(true)
         }
         Some(Subject::Rows(table)) if !filter.has_table(&table) => {
-            filter.check_left_out(&table, facts)?;
-            facts.check_confined(query, Some(&table)).map(|()| true)
+            filter.check_left_out(&table, env)?;
+            env.check_confined(query, Some(&table)).map(|()| true)
         }
         _ => Ok(false),
     }
 }
 
 /// A trigger has savepoints of its own, and the source takes `é` and `e` as one name.
-fn check_savepoint(names: &BTreeMap<Vec<u8>, usize>, wanted: &[u8], facts: &Facts) -> Result<()> {
-    let has_scopes = !facts.triggers().known.is_empty() || facts.functions.may_change_rows();
+fn check_savepoint(
+    names: &BTreeMap<Vec<u8>, usize>,
+    wanted: &[u8],
+    env: &Environment,
+) -> Result<()> {
+    let has_scopes = !env.triggers().known.is_empty() || env.functions.may_change_rows();
     let may_be_meant = |name: &[u8]| name == wanted || !name.is_ascii() || !wanted.is_ascii();
     let meant: usize = names.iter().filter(|it| may_be_meant(it.0)).map(|it| it.1).sum();
     let has_others = meant > names.get(wanted).copied().unwrap_or(0);

@@ -7,19 +7,19 @@
 //! A large transaction runs alone. It is decoded and applied a piece at a time, and commits once.
 //!
 //! A statement that changes a definition runs alone, and stores the position through its
-//! [`Claim`]. What cannot be applied stops the applier; all before it is committed.
+//! [`Checkpoint`]. What cannot be applied stops the applier; all before it is committed.
 //!
 //! The events of tables that are being [copied again](crate::replica::store::recopy) are skipped up to the copy's
 //! snapshot. After it, their row events are deferred, and statements wait for the end of the copy.
 
 use super::actions::{self, Action, Encoded};
 use super::schema_change::{SchemaChange, check_filter};
-use super::session::{Changes, Claim, Session};
+use super::session::{Changes, Checkpoint, Session};
 use super::verifier::Verifier;
 use crate::binlog::event::Event;
 use crate::binlog::query::Query;
 use crate::binlog::table::{Gaps, RowChange};
-use crate::replica::client::environment::Facts;
+use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::import::renames;
 use crate::replica::sql_text::subject::{self, Subject, Trigger};
@@ -44,8 +44,8 @@ use std::time::Duration;
 const BATCH_BYTES: usize = 256 << 10;
 /// How often the applier looks for segments that another node may have written.
 const POLL: Duration = Duration::from_secs(1);
-/// How often it looks whether a hold has ended.
-const HOLD_POLL: Duration = Duration::from_millis(20);
+/// How often it looks whether a barrier has ended.
+const BARRIER_POLL: Duration = Duration::from_millis(20);
 /// The most segments that are read at once.
 const SEGMENTS_MAX: usize = 64;
 /// The code of the error with which a step says that its transaction must wait for a copy.
@@ -58,7 +58,7 @@ pub struct Applier<'a> {
     /// The tables that the current batch has locked.
     tables: BTreeMap<TableName, Arc<Table>>,
     /// As of the current batch.
-    facts: Facts,
+    env: Environment,
     /// The XA transactions that the current batch prepares, or with `None` ends.
     prepared: BTreeMap<String, Option<Vec<Event>>>,
     verifier: Verifier,
@@ -116,18 +116,8 @@ impl Window {
 
 impl<'a> Applier<'a> {
     pub fn new(replica: &'a Replica, config: &'a Config, session: Box<dyn Session>) -> Applier<'a> {
-        let (tables, facts, prepared, verifier, recopy, foreign_keys) = Default::default();
-        Applier {
-            replica,
-            config,
-            session,
-            tables,
-            facts,
-            prepared,
-            verifier,
-            recopy,
-            foreign_keys,
-        }
+        let (tables, env, prepared, verifier, recopy, foreign_keys) = Default::default();
+        Applier { replica, config, session, tables, env, prepared, verifier, recopy, foreign_keys }
     }
 
     /// One for [`Applier::apply_deferred`], whose tables have just been copied.
@@ -139,7 +129,7 @@ impl<'a> Applier<'a> {
     ) -> Applier<'a> {
         let verifier = Verifier::trusting(&tables);
         session.set_copied(tables);
-        Applier { verifier, facts: config.facts.clone(), ..Applier::new(replica, config, session) }
+        Applier { verifier, env: config.env.clone(), ..Applier::new(replica, config, session) }
     }
 
     /// Applies row events that another applier has deferred.
@@ -151,7 +141,7 @@ impl<'a> Applier<'a> {
         events: &[Event],
     ) -> Result<()> {
         self.tables.clear();
-        let actions = reader.read(relayed, events, &self.facts, &Filter::default())?;
+        let actions = reader.read(relayed, events, &self.env, &Filter::default())?;
         let actions = self.decode_rows(txn, (relayed, 0), actions, false).await?;
         self.session.prefetch(txn, &rows_of(&actions), false).await?;
         self.apply_whole(txn, &actions).await
@@ -220,12 +210,12 @@ impl<'a> Applier<'a> {
         // STOP REPLICA changes the configuration first, and then waits for this lock.
         let config = self.replica.config().await?;
         let config = config.filter(|config| config.applier.run == self.config.applier.run);
-        let Config { facts, mut hold, .. } = config.ok_or_else(Error::deadlock)?;
-        if hold.is_some() {
+        let Config { env, mut barrier, .. } = config.ok_or_else(Error::deadlock)?;
+        if barrier.is_some() {
             let now = self.replica.db.time().await.map_err(database_error)?;
-            hold.take_if(|it| it.has_expired(now));
+            barrier.take_if(|it| it.has_expired(now));
         }
-        self.facts = facts;
+        self.env = env;
         self.tables.clear();
         self.prepared.clear();
         let stored_recopy = Recopy::load(&txn).await?;
@@ -234,12 +224,12 @@ impl<'a> Applier<'a> {
         let (mut batch, mut is_first) = (Vec::new(), true);
         while let Some(segment) = window.segment(&applied).filter(|_| bytes < BATCH_BYTES) {
             let relayed = &segment[applied.transaction];
-            if hold.as_ref().is_some_and(|it| it.keeps_back(relayed)) {
+            if barrier.as_ref().is_some_and(|it| it.keeps_back(relayed)) {
                 if !is_first {
                     break;
                 }
                 txn.rollback().await;
-                self.replica.db.sleep(HOLD_POLL).await;
+                self.replica.db.sleep(BARRIER_POLL).await;
                 return Ok(applied);
             }
             let events = remaining_events(relayed, &mut applied);
@@ -247,7 +237,7 @@ impl<'a> Applier<'a> {
                 let Some(joined) = join(origin, relayed) else { break };
                 let definition = match relayed.pieces {
                     Some(pieces) if pieces.at == applied.event => Ok(None),
-                    _ => actions::definition(relayed, &events[0], &self.facts),
+                    _ => actions::definition(relayed, &events[0], &self.env),
                 };
                 let is_large = self.is_large(&txn, relayed, events).await?;
                 let decoded = match definition {
@@ -273,8 +263,9 @@ impl<'a> Applier<'a> {
                         if events.len() == 1 {
                             finish(&mut applied, segment);
                         }
-                        let claim = Claim { before: stored, after: applied, origin: joined };
-                        let defined = Box::pin(self.define((relayed, query), &subject, claim));
+                        let checkpoint =
+                            Checkpoint { before: stored, after: applied, origin: joined };
+                        let defined = Box::pin(self.define((relayed, query), &subject, checkpoint));
                         return defined.await.map_err(|it| explain(relayed, it));
                     }
                     Err(error) => Err(error),
@@ -361,7 +352,7 @@ impl<'a> Applier<'a> {
             }
         }
         while let Some(events) = stream.next().await? {
-            let actions = reader.read(place.0, &events, &self.facts, self.config.filter())?;
+            let actions = reader.read(place.0, &events, &self.env, self.config.filter())?;
             let actions = self.decode_rows(txn, place, actions, was_prepared).await?;
             self.session.prefetch(txn, &rows_of(&actions), continues).await?;
             self.apply(txn, &actions, effects).await?;
@@ -404,7 +395,7 @@ impl<'a> Applier<'a> {
         };
         let (was_prepared, mut reader) = (!decoded.is_empty(), actions::Reader::default());
         reader.look_ahead(events);
-        let actions = reader.read(relayed, events, &self.facts, self.config.filter())?;
+        let actions = reader.read(relayed, events, &self.env, self.config.filter())?;
         decoded.extend(self.decode_rows(txn, (relayed, segment), actions, was_prepared).await?);
         Ok(decoded)
     }
@@ -444,8 +435,8 @@ impl<'a> Applier<'a> {
                     let fires = |it: &Trigger| it.table == *name && it.event == "UPDATE";
                     if is_mariadb
                         && (may_replace
-                            || self.facts.functions.may_change_rows()
-                            || self.facts.triggers().known.iter().any(fires))
+                            || self.env.functions.may_change_rows()
+                            || self.env.triggers().known.iter().any(fires))
                     {
                         check_replacement(&table, &rows, &gaps).map_err(|it| within(name, it))?;
                     }
@@ -500,7 +491,7 @@ impl<'a> Applier<'a> {
                  binlog_format=ROW on the source",
             ));
         };
-        self.facts.check_confined(query, Some(&written))?;
+        self.env.check_confined(query, Some(&written))?;
         let mut recopy = recopy.clone();
         recopy.add_beside(&written, &known.name);
         self.set_recopy(recopy).await.map(|()| true)
@@ -552,7 +543,7 @@ impl<'a> Applier<'a> {
                     applied.map_err(|error| within(&changes.table.name, error))?;
                 }
                 Action::Statement(statement) => {
-                    self.session.execute(txn, statement, self.facts.triggers()).await?;
+                    self.session.execute(txn, statement, self.env.triggers()).await?;
                 }
                 Action::Savepoint(name) => savepoints.extend([(name.clone(), txn.savepoint())]),
                 Action::RollbackTo(name) => {
@@ -571,11 +562,11 @@ impl<'a> Applier<'a> {
         &mut self,
         (relayed, query): (&Relayed, Query),
         subject: &Subject,
-        claim: Claim,
+        checkpoint: Checkpoint,
     ) -> Result<Applied> {
-        let Applier { replica, config, facts, recopy, session, .. } = self;
+        let Applier { replica, config, env, recopy, session, .. } = self;
         let session = &mut **session;
-        let change = SchemaChange { replica, config, facts, recopy, session, relayed, claim };
+        let change = SchemaChange { replica, config, env, recopy, session, relayed, checkpoint };
         let after = change.apply(query, subject).await?;
         self.verifier.note(subject);
         self.foreign_keys = None;

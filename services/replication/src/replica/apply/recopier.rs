@@ -374,8 +374,8 @@ impl<'a> Attempt<'a> {
         copies: &BTreeMap<TableName, TableName>,
         shown: &[Program],
     ) -> Result<()> {
-        let facts = self.replica.config().await?.unwrap_or_default().facts;
-        let hidden = copies.keys().filter(|name| !facts.triggers().are_shown(name));
+        let env = self.replica.config().await?.unwrap_or_default().env;
+        let hidden = copies.keys().filter(|name| !env.triggers().are_shown(name));
         let filter = Filter { tables: hidden.cloned().collect(), ..Filter::default() };
         if filter.is_empty() {
             return Ok(());

@@ -1,9 +1,9 @@
 //! Runs a schema change of the source, or has its tables [copied again](crate::replica::store::recopy).
 
-use super::session::{Claim, Session};
+use super::session::{Checkpoint, Session};
 use crate::binlog::query::Query;
 use crate::replica::client::catalog::path;
-use crate::replica::client::environment::Facts;
+use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::sql_text::subject::{self, Subject, Tables};
 use crate::replica::store::handle::Replica;
@@ -19,17 +19,17 @@ use sql_types::{Collation, Error, Result};
 
 /// The errors that stop the applier: a denied or killed statement, a lack of memory, a missing
 /// database, and a name that one of the cluster's own tables has.
-const UNREPAIRABLE: [u16; 8] = [Claim::UNREPAIRABLE, 1044, 1142, 1227, 1317, 1041, 1049, 1050];
+const UNREPAIRABLE: [u16; 8] = [Checkpoint::UNREPAIRABLE, 1044, 1142, 1227, 1317, 1041, 1049, 1050];
 
 /// One statement of the relay log that changes definitions.
 pub struct SchemaChange<'a> {
     pub replica: &'a Replica,
     pub config: &'a Config,
-    pub facts: &'a Facts,
+    pub env: &'a Environment,
     pub recopy: &'a Recopy,
     pub session: &'a mut dyn Session,
     pub relayed: &'a Relayed,
-    pub claim: Claim,
+    pub checkpoint: Checkpoint,
 }
 
 impl SchemaChange<'_> {
@@ -37,11 +37,12 @@ impl SchemaChange<'_> {
     pub async fn apply(mut self, query: Query, subject: &Subject) -> Result<Applied> {
         let result = self.run(query, subject).await;
         let txn = self.replica.store.begin(Isolation::ReadCommitted);
-        let (stored, Claim { before, after, .. }) = (Applied::lock(&txn).await?, self.claim);
+        let (stored, Checkpoint { before, after, .. }) =
+            (Applied::lock(&txn).await?, self.checkpoint);
         let next = match &result {
             // The statement had no effect, and so no transaction.
             Ok(()) if stored == before => &after,
-            // An index build has claimed the statement, and has then met a duplicate or a KILL.
+            // An index build has stored its checkpoint, and has then met a duplicate or a KILL.
             Err(error) if stored == after && matches!(error.code, 1062 | 1317) => &before,
             Err(_) if stored == before => return result.map(|()| stored),
             // This statement has moved the position, or another applier has.
@@ -55,14 +56,14 @@ impl SchemaChange<'_> {
     /// Runs as much of the statement as concerns this cluster.
     async fn run(&mut self, query: Query, subject: &Subject) -> Result<()> {
         let filter = self.config.filter();
-        let Some(query) = filter.narrow(query, subject, self.facts)? else { return Ok(()) };
-        self.facts.check_case(&query, subject)?;
+        let Some(query) = filter.narrow(query, subject, self.env)? else { return Ok(()) };
+        self.env.check_case(&query, subject)?;
         missing::follow(&self.replica.db, &query, subject).await?;
         let (mut tables, is_view) = match subject {
             Subject::Tables(Tables { names, is_view, .. })
             | Subject::Dropped(Tables { names, is_view, .. }) => (names.clone(), *is_view),
             Subject::Program(program) => {
-                self.facts.check_program(program)?;
+                self.env.check_program(program)?;
                 if program.triggers.iter().any(|it| self.recopy.has(&it.table)) {
                     return self.replica.note_missing(&query, "its table is copied again").await;
                 }
@@ -77,15 +78,15 @@ impl SchemaChange<'_> {
         } else if is_view && !self.recopy.is_empty() {
             return self.skip(&query, tables, "it may read a table that is copied".into()).await;
         }
-        let Err(error) = self.session.define(&query, self.claim.clone()).await else {
+        let Err(error) = self.session.define(&query, self.checkpoint.clone()).await else {
             return Ok(());
         };
         if tables.is_empty() || is_transient(&error) || UNREPAIRABLE.contains(&error.code) {
             return Err(error);
         } else if is_view {
             return self.leave_out_views(query, &tables, &error).await;
-        } else if let Some(obstacle) = self.replica.obstacle_to_copying(self.config) {
-            let message = format!("{}; the table cannot be copied: {obstacle}", error.message);
+        } else if let Some(reason) = self.replica.why_not_copyable(self.config) {
+            let message = format!("{}; the table cannot be copied: {reason}", error.message);
             return Err(Error::new(error.code, message));
         }
         let (table, reason) = (path(&tables[0]), error.message);
@@ -106,7 +107,7 @@ impl SchemaChange<'_> {
         let (text, client_collation) =
             (format!("DROP VIEW IF EXISTS {names}").into(), Collation::Utf8mb4GeneralCi.id());
         let removal = Query { text, client_collation, settings: Vec::new(), ..query };
-        self.session.define(&removal, self.claim.clone()).await
+        self.session.define(&removal, self.checkpoint.clone()).await
     }
 
     /// Moves the position past the statement, and has its tables copied.
@@ -114,8 +115,9 @@ impl SchemaChange<'_> {
         let (keys, words) = (self.session.foreign_keys().await?, subject::names(query));
         let since_seconds = self.replica.db.time().await.map_err(database_error)?.as_secs();
         let txn = self.replica.store.begin(Isolation::ReadCommitted);
-        // An index build claims its statement before it may fail.
-        if ![&self.claim.before, &self.claim.after].contains(&&Applied::lock(&txn).await?) {
+        // An index build stores its checkpoint before it may fail.
+        if ![&self.checkpoint.before, &self.checkpoint.after].contains(&&Applied::lock(&txn).await?)
+        {
             return Err(Error::deadlock());
         }
         let mut recopy = Recopy::load(&txn).await?;
@@ -137,7 +139,7 @@ impl SchemaChange<'_> {
         }
         recopy.complete(&keys, self.config.filter());
         recopy.write(&txn)?;
-        self.claim.after.write(&txn)?;
+        self.checkpoint.after.write(&txn)?;
         txn.commit().await.map_err(store_error)?;
         self.replica.copy_is_needed.notify_one();
         Ok(())

@@ -54,10 +54,14 @@ pub trait Session: Send {
         triggers: Triggers<'a>,
     ) -> BoxFuture<'a, Result<()>>;
 
-    /// Runs a statement that changes a definition. The statement must call [`Claim::store`] in the
+    /// Runs a statement that changes a definition. The statement must call [`Checkpoint::store`] in the
     /// transaction that gives it its effect. If it fails, its tables are copied again, unless the
-    /// error is one that a copy cannot repair, such as [`Claim::UNREPAIRABLE`].
-    fn define<'a>(&'a mut self, query: &'a Query, claim: Claim) -> BoxFuture<'a, Result<()>>;
+    /// error is one that a copy cannot repair, such as [`Checkpoint::UNREPAIRABLE`].
+    fn define<'a>(
+        &'a mut self,
+        query: &'a Query,
+        checkpoint: Checkpoint,
+    ) -> BoxFuture<'a, Result<()>>;
 
     /// All foreign keys of the newest catalog.
     fn foreign_keys(&mut self) -> BoxFuture<'_, Result<Vec<ForeignKey>>>;
@@ -66,7 +70,7 @@ pub trait Session: Send {
     /// others, so the foreign keys between the two groups must not be checked.
     fn set_copied(&mut self, tables: BTreeSet<TableName>);
 
-    /// Opens a session for a copy, whose changes are logged with this [origin](Claim::origin).
+    /// Opens a session for a copy, whose changes are logged with this [origin](Checkpoint::origin).
     fn open_target(&mut self, origin: Vec<u8>) -> BoxFuture<'_, Result<Box<dyn Target>>>;
 
     /// Whether `read_only` is off.
@@ -98,13 +102,13 @@ pub struct Changes {
 
 /// The step of the applier's position that goes with one statement.
 #[derive(Clone)]
-pub struct Claim {
+pub struct Checkpoint {
     pub(crate) before: Applied,
     pub(crate) after: Applied,
     pub(crate) origin: Origin,
 }
 
-impl Claim {
+impl Checkpoint {
     /// The code of an error after which the source does not do what its definitions say.
     pub const UNREPAIRABLE: u16 = 13146;
 

@@ -9,9 +9,9 @@ use crate::replica::client::filter::Filter;
 use crate::replica::client::{columns, coverage, snapshot};
 use crate::replica::import::copy::Copier;
 use crate::replica::import::plan;
-use crate::replica::import::semantics::{self, Doubt};
+use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::{RowVisitor, Target, texts};
-use crate::replica::store::hold::Hold;
+use crate::replica::store::barrier::Barrier;
 use crate::replica::store::state::Config;
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
@@ -31,7 +31,7 @@ pub struct Comparison {
     /// What differs, if anything does.
     pub differences: Option<String>,
     /// Why it may be another or give other results, although nothing was found to differ.
-    pub doubt: Option<String>,
+    pub caveat: Option<String>,
 }
 
 /// Two snapshots of the same state.
@@ -45,7 +45,7 @@ pub struct Sides<'a> {
 impl Comparison {
     /// `same`, `different`, `uncertain`, or the error.
     pub fn result(&self) -> &str {
-        let verdict = match (&self.differences, &self.doubt) {
+        let verdict = match (&self.differences, &self.caveat) {
             (Some(_), _) => "different",
             (None, Some(_)) => "uncertain",
             (None, None) => "same",
@@ -63,9 +63,9 @@ impl Copier<'_> {
         let config = replica.config().await?;
         if config.as_ref().is_some_and(Config::is_running) {
             target.report("waiting for the replica to catch up".into());
-            let (hold, _) = Hold::at_snapshot(replica, connection, false).await?;
+            let (barrier, _) = Barrier::at_snapshot(replica, connection, false).await?;
             begin_snapshot(target).await?;
-            hold.release(replica).await?;
+            barrier.release(replica).await?;
         } else {
             snapshot::start(connection).await?;
             begin_snapshot(target).await?;
@@ -75,28 +75,28 @@ impl Copier<'_> {
         let unseen = unseen_databases(connection, target, filter, &databases).await?;
         let found =
             Sides { connection, target, other: "source" }.compare(filter, &databases).await?;
-        let mut doubts = semantics::of_source(connection, target, filter).await?;
-        doubts.extend(left_out(connection, filter).await?);
-        doubts.extend(config.as_ref().and_then(failed_role));
-        Ok(with_doubts(found.into_iter().chain(unseen).collect(), doubts))
+        let mut caveats = semantics::of_source(connection, target, filter).await?;
+        caveats.extend(left_out(connection, filter).await?);
+        caveats.extend(config.as_ref().and_then(failed_role));
+        Ok(with_caveats(found.into_iter().chain(unseen).collect(), caveats))
     }
 }
 
 /// The tables and views that the source still has, and that nobody has asked to leave out.
-async fn left_out(connection: &mut Connection, filter: &Filter) -> Result<Vec<Doubt>> {
+async fn left_out(connection: &mut Connection, filter: &Filter) -> Result<Vec<Caveat>> {
     if filter.left_out.is_empty() {
         return Ok(Vec::new());
     }
     let all = catalog::objects(connection, &Filter::default()).await?;
-    let doubt = |it: &Object| Doubt {
+    let caveat = |it: &Object| Caveat {
         name: format!("{}{}", if it.is_view { "VIEW " } else { "" }, path(&it.name)),
         why: "it is only on the source, because the import has left it out".into(),
     };
-    Ok(all.iter().filter(|it| filter.left_out.contains(&it.name)).map(doubt).collect())
+    Ok(all.iter().filter(|it| filter.left_out.contains(&it.name)).map(caveat).collect())
 }
 
 /// Rows may differ only because the replica has not applied them.
-fn failed_role(config: &Config) -> Option<Doubt> {
+fn failed_role(config: &Config) -> Option<Caveat> {
     let roles = [("applier", &config.applier), ("receiver", &config.receiver)].into_iter();
     let mut stopped = roles.filter(|(_, role)| role.run.is_none());
     let (name, fault) = stopped.find_map(|(name, role)| Some((name, role.fault.as_ref()?)))?;
@@ -104,19 +104,19 @@ fn failed_role(config: &Config) -> Option<Doubt> {
         "the {name} has stopped, so later changes of the source are missing here; error {}: {:.200}",
         fault.code, fault.message
     );
-    Some(Doubt { name: "REPLICA".into(), why })
+    Some(Caveat { name: "REPLICA".into(), why })
 }
 
-/// Adds each doubt to the row of what it is about.
-fn with_doubts(mut found: Vec<Comparison>, doubts: Vec<Doubt>) -> Vec<Comparison> {
+/// Adds each caveat to the row of what it is about.
+fn with_caveats(mut found: Vec<Comparison>, caveats: Vec<Caveat>) -> Vec<Comparison> {
     let mut places = BTreeMap::from_iter(found.iter().map(|it| it.table.clone()).zip(0..));
-    for Doubt { name, why } in doubts {
+    for Caveat { name, why } in caveats {
         let at = *places.entry(name.clone()).or_insert_with(|| {
             found.push(Comparison { table: name, ..Comparison::default() });
             found.len() - 1
         });
-        match &mut found[at].doubt {
-            Some(doubt) => *doubt += &format!("; {why}"),
+        match &mut found[at].caveat {
+            Some(caveat) => *caveat += &format!("; {why}"),
             none => *none = Some(why),
         }
     }
@@ -139,12 +139,12 @@ async fn unseen_databases(
     let mut found = Vec::from_iter(names.iter().map(|name| Comparison {
         table: format!("DATABASE {}", quote(name)),
         error: may_hide.then(|| hidden.into()),
-        doubt: Some("it is only here".into()),
+        caveat: Some("it is only here".into()),
         ..Comparison::default()
     }));
     if may_hide && !filter.is_selective() {
-        let doubt = Some("the source may hide some; grant SELECT on *.* to the user".into());
-        found.push(Comparison { table: "DATABASES".into(), doubt, ..Comparison::default() });
+        let caveat = Some("the source may hide some; grant SELECT on *.* to the user".into());
+        found.push(Comparison { table: "DATABASES".into(), caveat, ..Comparison::default() });
     }
     Ok(found)
 }
@@ -239,14 +239,14 @@ impl Sides<'_> {
         let printed =
             [definitions::printed_parts(&theirs, &columns), definitions::printed_parts(&ours, own)];
         if let ([_, theirs, ..], [_, ours, ..]) = (&theirs[..], &ours[..]) {
-            found.doubt = self.compare_rules([theirs, ours], printed).unwrap_or_else(|error| {
+            found.caveat = self.compare_rules([theirs, ours], printed).unwrap_or_else(|error| {
                 Some(format!("its defaults and checks could not be compared: {}", error.message))
             });
         }
         Ok(())
     }
 
-    /// Equal defaults and checks may be printed in different ways, so a difference is only a doubt.
+    /// Equal defaults and checks may be printed in different ways, so a difference is only a caveat.
     fn compare_rules(
         &mut self,
         [theirs, ours]: [&str; 2],

@@ -8,14 +8,14 @@ use crate::is_transient;
 use crate::replica::client::catalog::{self, answered, path, quote};
 use crate::replica::client::filter::Filter;
 use crate::replica::client::{columns, coverage};
-use crate::replica::import::programs::{self, Aspects, Program, Server};
+use crate::replica::import::programs::{self, Program, ProgramParts, Server};
 use crate::replica::import::target::{Target, ViewFindings, texts};
 use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// By the kind and the quoted name: the parts of a definition, or why it cannot be read.
-type Described = BTreeMap<(String, String), (String, std::result::Result<Aspects, String>)>;
+type Described = BTreeMap<(String, String), (String, std::result::Result<ProgramParts, String>)>;
 
 impl Sides<'_> {
     /// The programs and the views of some databases that are not the same.
@@ -32,8 +32,8 @@ impl Sides<'_> {
         }
         let [theirs, mut ours] = [theirs, ours].map(|it| describe(&it, &mut *self.target));
         let mut found = self.hidden_programs(databases).await?;
-        for (key, (table, aspects)) in theirs {
-            let (error, differences) = match (aspects, ours.remove(&key).map(|it| it.1)) {
+        for (key, (table, parts)) in theirs {
+            let (error, differences) = match (parts, ours.remove(&key).map(|it| it.1)) {
                 (Ok(_), None) => (None, Some(format!("it is only on the {}", self.other))),
                 (Err(why), None) => {
                     (None, Some(format!("it is only on the {}: {why}", self.other)))
@@ -67,10 +67,10 @@ impl Sides<'_> {
             if let Some(own) = own.remove(view) {
                 let mut findings = self.compare_view(view).await?;
                 compare_names(columns, &own, &mut findings);
-                let ViewFindings { mut differing, error, doubt } = findings;
+                let ViewFindings { mut differing, error, caveat } = findings;
                 differing.sort_unstable();
                 comparison.error = error.map(|why| format!("it could not be compared: {why}"));
-                comparison.doubt = doubt;
+                comparison.caveat = caveat;
                 comparison.differences = (!differing.is_empty())
                     .then(|| format!("it differs in its {}", differing.join(", ")));
             } else {
@@ -152,8 +152,8 @@ fn compare_names(theirs: &[String], ours: &[String], findings: &mut ViewFindings
         findings.differing.push("columns");
     } else if let Some((theirs, ours)) = pairs.first() {
         let why = format!("a column has the generated name '{ours}' here, and '{theirs}' there");
-        findings.doubt =
-            Some(findings.doubt.take().map_or(why.clone(), |it| format!("{it}; {why}")));
+        findings.caveat =
+            Some(findings.caveat.take().map_or(why.clone(), |it| format!("{it}; {why}")));
     }
 }
 
@@ -162,20 +162,20 @@ fn describe(programs: &[Program], target: &mut dyn Target) -> Described {
     let (mut described, mut counts) = (Described::new(), BTreeMap::new());
     for program in programs {
         let (kind, name) = (&program.kind, path(&program.name));
-        let mut aspects = program.aspects(target);
-        if let (Some(table), Ok(aspects)) = (&program.table, &mut aspects) {
-            let count = counts.entry((table, aspects.get("timing").cloned())).or_insert(0);
+        let mut parts = program.parts(target);
+        if let (Some(table), Ok(parts)) = (&program.table, &mut parts) {
+            let count = counts.entry((table, parts.get("timing").cloned())).or_insert(0);
             *count += 1;
-            aspects.extend([("table", path(table)), ("order", count.to_string())]);
+            parts.extend([("table", path(table)), ("order", count.to_string())]);
         }
         let key = if program.table.is_some() { name.clone() } else { name.to_lowercase() };
-        described.insert((kind.clone(), key), (program.label(), aspects));
+        described.insert((kind.clone(), key), (program.label(), parts));
     }
     described
 }
 
 /// A part that only one side knows does not count.
-fn difference(theirs: &Aspects, ours: &Aspects) -> Option<String> {
+fn difference(theirs: &ProgramParts, ours: &ProgramParts) -> Option<String> {
     let differs =
         |(name, value): &(&&str, &String)| ours.get(**name).is_some_and(|it| it != *value);
     let names = Vec::from_iter(theirs.iter().filter(differs).map(|(name, _)| *name));

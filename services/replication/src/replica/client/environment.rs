@@ -19,7 +19,7 @@ use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
+pub struct Environment {
     zone: SystemZone,
     /// All that the source has had in this epoch, since the relay log may be older than a removal.
     triggers: Vec<Trigger>,
@@ -62,21 +62,25 @@ enum SystemZone {
     Unknown(String),
 }
 
-impl Facts {
-    pub async fn ask(connection: &mut Connection, has_filter: bool) -> Result<Facts> {
-        Facts::ask_with(connection, has_filter, None).await
+impl Environment {
+    pub async fn ask(connection: &mut Connection, has_filter: bool) -> Result<Environment> {
+        Environment::ask_with(connection, has_filter, None).await
     }
 
     /// The same for a source that has kept running, and so has kept its system time zone.
-    pub async fn ask_again(&self, connection: &mut Connection, has_filter: bool) -> Result<Facts> {
-        Facts::ask_with(connection, has_filter, Some(self.zone.clone())).await
+    pub async fn ask_again(
+        &self,
+        connection: &mut Connection,
+        has_filter: bool,
+    ) -> Result<Environment> {
+        Environment::ask_with(connection, has_filter, Some(self.zone.clone())).await
     }
 
     async fn ask_with(
         connection: &mut Connection,
         has_filter: bool,
         zone: Option<SystemZone>,
-    ) -> Result<Facts> {
+    ) -> Result<Environment> {
         let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
                         @@global.div_precision_increment, @@global.default_storage_engine, \
                         @@global.lower_case_table_names";
@@ -105,7 +109,7 @@ impl Facts {
                 indirections.extend(names.iter().map(|name| name.to_lowercase()));
             }
         }
-        Ok(Facts {
+        Ok(Environment {
             zone,
             triggers: triggers::list(connection).await?,
             trigger_grants,
@@ -130,7 +134,7 @@ impl Facts {
         !matches!(self.zone, SystemZone::Unknown(_))
     }
 
-    /// Whether [`Facts::note`] may learn something from a definition.
+    /// Whether [`Environment::note`] may learn something from a definition.
     pub fn is_about(subject: &Subject, has_filter: bool) -> bool {
         match subject {
             Subject::Program(program) => program.verb == "CREATE",
@@ -270,7 +274,7 @@ impl Facts {
         query.settings.extend(self.has_old_alter_table.then_some(Setting::OldAlterTable));
     }
 
-    pub fn update(&mut self, newer: &Facts) {
+    pub fn update(&mut self, newer: &Environment) {
         self.division_digits = newer.division_digits;
         self.ignores_case = newer.ignores_case;
         self.has_other_engine = newer.has_other_engine;

@@ -3,7 +3,7 @@
 //! A filter goes by the tables that a statement changes, and not by its default database.
 
 use super::catalog::path;
-use super::environment::Facts;
+use super::environment::Environment;
 use crate::binlog::query::Query;
 use crate::replica::sql_text::subject::Subject;
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ impl Filter {
         &self,
         query: Query,
         subject: &Subject,
-        facts: &Facts,
+        env: &Environment,
     ) -> Result<Option<Query>> {
         let is_own = |database: &String| SYSTEM_DATABASES.contains(&database.as_str());
         let tables = match subject {
@@ -74,7 +74,7 @@ impl Filter {
             Subject::Database(name) if self.has_database(name) => return Ok(Some(query)),
             Subject::Database(name) => {
                 let passes = |lower: &Filter| lower.has_database(&name.to_lowercase());
-                return self.check_in_lower_case(name, passes, facts).map(|()| None);
+                return self.check_in_lower_case(name, passes, env).map(|()| None);
             }
             Subject::Program(it) => {
                 return Ok(self.has_database(&it.name.database).then_some(query));
@@ -83,12 +83,12 @@ impl Filter {
             Subject::Rows(_) | Subject::Other => return Ok(Some(query)),
         };
         let mut left_out = tables.names.iter().filter(|it| !self.has_table(it));
-        left_out.try_for_each(|it| self.check_left_out(it, facts))?;
+        left_out.try_for_each(|it| self.check_left_out(it, env))?;
         let passed = Vec::from_iter(tables.names.iter().filter(|it| self.has_table(it)).map(path));
         if passed.len() == tables.names.len() {
             return Ok(Some(query));
         } else if passed.is_empty() {
-            return if tables.has_query { facts.check_confined(&query, None) } else { Ok(()) }
+            return if tables.has_query { env.check_confined(&query, None) } else { Ok(()) }
                 .map(|()| None);
         } else if !matches!(subject, Subject::Dropped(_)) {
             let names = Vec::from_iter(tables.names.iter().map(path)).join(", ");
@@ -103,15 +103,15 @@ impl Filter {
     }
 
     /// Fails if a table is left out only because a statement writes its name in another case.
-    pub(crate) fn check_left_out(&self, table: &TableName, facts: &Facts) -> Result<()> {
-        self.check_in_lower_case(&path(table), |lower| lower.has_table(&lower_case(table)), facts)
+    pub(crate) fn check_left_out(&self, table: &TableName, env: &Environment) -> Result<()> {
+        self.check_in_lower_case(&path(table), |lower| lower.has_table(&lower_case(table)), env)
     }
 
     fn check_in_lower_case(
         &self,
         name: &str,
         passes: impl Fn(&Filter) -> bool,
-        facts: &Facts,
+        env: &Environment,
     ) -> Result<()> {
         let lower = || Filter {
             databases: self.databases.iter().map(|it| it.to_lowercase()).collect(),
@@ -120,7 +120,7 @@ impl Filter {
             ignored_tables: self.ignored_tables.iter().map(lower_case).collect(),
             left_out: BTreeSet::new(),
         };
-        if facts.ignores_case && passes(&lower()) {
+        if env.ignores_case && passes(&lower()) {
             return Err(Error::unsupported(format!(
                 "a statement that writes {name} in another case than the filter does; make the \
                  change here and skip it"

@@ -27,7 +27,7 @@ pub const RELEASE_TABLES: &str = "ROLLBACK TO tables_unused";
 /// How long it tries in all, and how long without the lock each time.
 const PATIENCE: Duration = Duration::from_secs(60);
 const UNLOCKED_TIME: Duration = Duration::from_secs(2);
-/// After this time, a table that is always in use is no obstacle if all queries are short.
+/// After this time, a table that is always in use does not count as busy if all queries are short.
 const BUSY_TABLES_TIME: Duration = Duration::from_secs(10);
 const LOOKS: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(5);
@@ -48,7 +48,7 @@ pub async fn begin(
             return Ok(Some(mark));
         }
         let waited = db.now() - began;
-        let obstacle = match busy_table(db, connection, waited >= BUSY_TABLES_TIME).await? {
+        let reason = match busy_table(db, connection, waited >= BUSY_TABLES_TIME).await? {
             Some(table) => format!("a long query is using {table}"),
             None => match lock(connection).await {
                 Ok(()) => break,
@@ -59,7 +59,7 @@ pub async fn begin(
         };
         if waited >= PATIENCE {
             let message = format!(
-                "The source gave no snapshot within {} s without stalling its writers: {obstacle}. \
+                "The source gave no snapshot within {} s without stalling its writers: {reason}. \
                  Try again when that has ended",
                 PATIENCE.as_secs()
             );

@@ -110,7 +110,7 @@ impl Replica {
             former.hook = Some(Ok(()));
         }
         self.db.set(&BUCKET, KEY, crate::encode(&former)).await.map_err(database_error)?;
-        self.duty.wake();
+        self.task.wake();
         Ok(())
     }
 
@@ -144,7 +144,7 @@ pub async fn await_hook(replica: &Replica) -> Result<()> {
 pub async fn watch(replica: &Replica, open_session: &OpenSession, gauges: &Gauges) {
     let commands = async {
         loop {
-            // A failure here is one of this cluster, and the next round begins anew.
+            // A failure here is one of this cluster, and the next round begins again.
             let _ = hook_round(replica, open_session).await;
             replica.db.sleep(POLL).await;
         }
@@ -156,7 +156,7 @@ async fn visits(replica: &Replica, open_session: &OpenSession, gauges: &Gauges) 
     let _cleared = crate::ClearOnDrop([&gauges.writable, &gauges.transactions]);
     let mut session = None;
     loop {
-        // A failure here is one of this cluster, and the next round begins anew.
+        // A failure here is one of this cluster, and the next round begins again.
         if let Ok(former) = round(replica, open_session, &mut session).await {
             let is_writable = former.as_ref().is_some_and(|it| it.state == FormerState::Writable);
             gauges.writable.set(is_writable.into());

@@ -1,6 +1,6 @@
 //! Keeps forwarded writes from being acknowledged and then missing after a promotion.
 //!
-//! A promotion first stores that the replica is parting from its source, and only then asks for the
+//! A promotion first stores that the replica is leaving its source, and only then asks for the
 //! source's position and receives everything before it. A session reads that mark after each commit
 //! on the source. If it is not set, the commit lies before that position. Otherwise the session
 //! waits until its commit has been applied, or reports that its outcome is unknown. So no node has
@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What a promotion has learnt from its source.
 #[derive(Default)]
-pub struct Farewell {
+pub struct Handover {
     /// Whether all that the source had committed when forwarding ended has been received.
     pub is_complete: bool,
     /// Whether the source gets changes from another server.
@@ -69,18 +69,18 @@ impl Replica {
 
     /// Ends forwarding, and receives what the source has committed until then, if it answers. With
     /// `forwards`, it fails rather than leave transactions on a source that answers.
-    pub async fn part(&self, forwards: bool) -> Result<Farewell> {
+    pub async fn end_forwarding(&self, forwards: bool) -> Result<Handover> {
         self.end_import().await?;
-        self.mark_parting(true).await?;
+        self.mark_handover(true).await?;
         let source = self.source().await?.ok_or_else(no_source)?;
         let own = Identity::load(&self.store).await?;
         let asked = self
             .db
             .within(ANSWER_TIMEOUT, async { ask(login::connect(&source, 0).await?, &own).await });
-        let Some(Ok((mark, has_own_source))) = asked.await else { return Ok(Farewell::default()) };
+        let Some(Ok((mark, has_own_source))) = asked.await else { return Ok(Handover::default()) };
         let is_complete = self.receive(&mark).await?;
         if forwards && !is_complete {
-            self.mark_parting(false).await?;
+            self.mark_handover(false).await?;
             return Err(Error::new(
                 1872,
                 "The source has transactions that the replica does not receive, and forwarded \
@@ -88,11 +88,11 @@ impl Replica {
                  replica_forward_writes = OFF",
             ));
         }
-        Ok(Farewell { is_complete, has_own_source })
+        Ok(Handover { is_complete, has_own_source })
     }
 
-    pub(crate) async fn mark_parting(&self, is_parting: bool) -> Result<()> {
-        self.update(|config| Ok(config.map(|config| Config { is_parting, ..config }))).await
+    pub(crate) async fn mark_handover(&self, is_handing_over: bool) -> Result<()> {
+        self.update(|config| Ok(config.map(|config| Config { is_handing_over, ..config }))).await
     }
 
     /// Waits until the relay log reaches a mark. Returns false if the receiver does not get there.

@@ -48,7 +48,7 @@ impl Replica {
     pub async fn drain(&self) -> Result<Status> {
         self.end_import().await?;
         self.check_not_copying().await?;
-        self.mark_parting(true).await?;
+        self.mark_handover(true).await?;
         let before = self.status().await?.ok_or_else(no_source)?;
         self.stop(Roles { receiver: true, applier: false }).await?;
         self.start(Roles { receiver: false, applier: true }).await?;

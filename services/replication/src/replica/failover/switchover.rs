@@ -7,10 +7,10 @@ use crate::replica::client::connection::Connection;
 use crate::replica::client::position::Mark;
 use crate::replica::client::{catalog, coverage};
 use crate::replica::import::copy::Copier;
-use crate::replica::import::semantics::{self, Doubt};
+use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::Target;
+use crate::replica::store::barrier;
 use crate::replica::store::control::Roles;
-use crate::replica::store::hold;
 use sql_types::{Error, Result};
 use std::time::Duration;
 
@@ -52,8 +52,8 @@ impl Copier<'_> {
             );
             return Err(Error::new(1032, message));
         }
-        let doubt = |it: Comparison| Doubt { name: it.table, why: it.doubt.unwrap_or_default() };
-        let mut uncertain = Vec::from_iter(uncertain.into_iter().map(doubt));
+        let caveat = |it: Comparison| Caveat { name: it.table, why: it.caveat.unwrap_or_default() };
+        let mut uncertain = Vec::from_iter(uncertain.into_iter().map(caveat));
         let mut of_clients = semantics::of_clients(&mut self.connection, target).await?;
         of_clients.retain(|new| !uncertain.iter().any(|it| it.name == new.name));
         uncertain.append(&mut of_clients);
@@ -103,7 +103,7 @@ impl Copier<'_> {
                 why.message
             );
         }
-        if self.replica.mark_parting(false).await.is_err() {
+        if self.replica.mark_handover(false).await.is_err() {
             message += ". Run START REPLICA, so that writes are forwarded again";
         }
         Error::new(error.code, message)
@@ -112,7 +112,7 @@ impl Copier<'_> {
     /// `generation` is that of the catalog before the comparison.
     async fn apply_the_rest(&mut self, target: &mut dyn Target, generation: u64) -> Result<()> {
         // On MariaDB, `read_only` does not stop the user as which writes are forwarded.
-        self.replica.mark_parting(true).await?;
+        self.replica.mark_handover(true).await?;
         fence::make_read_only(&mut self.connection).await?;
         // A read-only MySQL still prepares and commits an XA transaction that has written before.
         let (db, began) = (&self.replica.db, self.replica.db.now());
@@ -126,13 +126,13 @@ impl Copier<'_> {
         let mut last = Mark::read(&mut self.connection).await?;
         // Statements that were under way may have committed during the first wait.
         for _ in 0..2 {
-            hold::catch_up(self.replica, &last, None).await?;
+            barrier::catch_up(self.replica, &last, None).await?;
             if !self.has_moved(&mut last).await? {
                 // A definition may have arrived since it was compared.
                 if !self.accepts_uncertain && target.catalog_generation().await? != generation {
                     let (connection, filter) = (&mut self.connection, &self.source.filter);
-                    let doubts = semantics::of_source(connection, target, filter).await?;
-                    semantics::refuse(&doubts, semantics::Step::Switchover)?;
+                    let caveats = semantics::of_source(connection, target, filter).await?;
+                    semantics::refuse(&caveats, semantics::Step::Switchover)?;
                 }
                 return self.drain_at(last).await;
             }

@@ -16,9 +16,9 @@ use crate::replica::client::filter::Filter;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Mark;
 use crate::replica::client::{columns, snapshot};
+use crate::replica::store::barrier::{Barrier, REPLICA_BROKEN};
 use crate::replica::store::control::{Roles, no_source, stopped};
 use crate::replica::store::handle::Replica;
-use crate::replica::store::hold::{Hold, REPLICA_BROKEN};
 use crate::replica::store::missing;
 use crate::replica::store::progress::{Entry, Import};
 use crate::replica::store::state::Config;
@@ -194,8 +194,8 @@ impl<'a> Copier<'a> {
                 return Err(within(name, Error::new(1007, "the database exists here already")));
             }
             if !self.accepts_uncertain {
-                let doubts = semantics::of_plan(&mut self.connection, target, &plan).await?;
-                semantics::refuse(&doubts, semantics::Step::Copy)?;
+                let caveats = semantics::of_plan(&mut self.connection, target, &plan).await?;
+                semantics::refuse(&caveats, semantics::Step::Copy)?;
             }
             import.databases.extend(plan.databases.iter().map(|it| it.0.clone()));
             import
@@ -271,10 +271,10 @@ impl<'a> Copier<'a> {
         let narrow = |it: Config| Config { import_filter: Some(filter.clone()), ..it };
         replica.update(|config| Ok(config.map(narrow))).await?;
         replica.start(Roles::BOTH).await?;
-        let held = Hold::at_snapshot(replica, &mut self.connection, must_lock).await;
+        let reached = Barrier::at_snapshot(replica, &mut self.connection, must_lock).await;
         replica.stop(Roles::BOTH).await?;
-        let (hold, mark) = held?;
-        hold.release(replica).await.map(|()| mark)
+        let (barrier, mark) = reached?;
+        barrier.release(replica).await.map(|()| mark)
     }
 
     async fn continue_from(&mut self, mark: Option<Mark>, own: Identity) -> Result<()> {

@@ -91,7 +91,7 @@ impl Plan {
     }
 
     /// Finds the views that could not be created here. An import learns that by creating them.
-    pub fn judge_views(&mut self, target: &mut dyn Target) {
+    pub fn check_views(&mut self, target: &mut dyn Target) {
         let objects = self.items.iter().filter(|item| item.problem.is_none());
         let objects =
             objects.map(|item| (&item.object.name, &*item.definition, SqlMode::default()));

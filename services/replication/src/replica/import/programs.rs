@@ -31,7 +31,7 @@ const QUESTIONS: [(&str, &str); 3] = [
 ];
 
 /// The parts of a definition by their names, such as `body`.
-pub type Aspects = BTreeMap<&'static str, String>;
+pub type ProgramParts = BTreeMap<&'static str, String>;
 
 /// Answers small queries.
 pub enum Server<'a> {
@@ -166,7 +166,7 @@ impl Program {
 
     /// Why it cannot be created here, as far as that is known without trying.
     pub fn problem(&self, target: &mut dyn Target) -> Option<String> {
-        self.aspects(target).err()
+        self.parts(target).err()
     }
 
     /// The name, the definition and the mode of a function.
@@ -176,18 +176,18 @@ impl Program {
     }
 
     /// What two servers must agree on, or why the definition cannot be read here.
-    pub fn aspects(&self, target: &mut dyn Target) -> std::result::Result<Aspects, String> {
+    pub fn parts(&self, target: &mut dyn Target) -> std::result::Result<ProgramParts, String> {
         let definition = self.definition.as_ref().map_err(String::clone)?;
         let mode = SqlMode::parse(&definition.mode).map_err(|error| error.message)?;
         let inspected = target.inspect_program(definition.text.as_bytes(), mode);
-        let mut aspects = inspected.map_err(|error| error.message)?;
+        let mut parts = inspected.map_err(|error| error.message)?;
         // MariaDB does not show this mode, which its statements get here.
-        aspects.insert("sql_mode", (mode.0 | SqlMode::ONLY_FULL_GROUP_BY.0).to_string());
-        aspects.insert("definer", self.definer.clone());
+        parts.insert("sql_mode", (mode.0 | SqlMode::ONLY_FULL_GROUP_BY.0).to_string());
+        parts.insert("definer", self.definer.clone());
         if let Ok(collation) = Collation::from_name(&definition.database_collation) {
-            aspects.insert("database collation", collation.name().into());
+            parts.insert("database collation", collation.name().into());
         }
-        Ok(aspects)
+        Ok(parts)
     }
 
     pub fn as_missing(&self, reason: &str) -> MissingProgram {

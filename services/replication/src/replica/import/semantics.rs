@@ -5,7 +5,7 @@
 //! depend on must agree. The report, the copy, the comparison and the switchover all ask here.
 //!
 //! The same holds for the statements of clients. Those move only at the switchover, so an import
-//! reports their doubts, and the switchover refuses them.
+//! reports their caveats, and the switchover refuses them.
 
 use super::plan::{self, Plan};
 use super::portable::{self, Tables};
@@ -68,12 +68,12 @@ const OLD_NAMES: [(&str, &str); 2] =
 /// A session can create an index with other stopwords, and a server can have changed its settings.
 const SEARCH: &str = "a search may find other rows, since the source does not show the stopwords \
                       and token sizes with which a FULLTEXT index was built";
-/// What the name of a doubt about a variable begins with.
+/// What the name of a caveat about a variable begins with.
 const SETTING: &str = "SETTING ";
 const UTC: &str = "+00:00";
 
 /// A definition or a setting that may give other results here.
-pub struct Doubt {
+pub struct Caveat {
     /// As a comparison names it, such as `SETTING time_zone`.
     pub name: String,
     pub why: String,
@@ -104,26 +104,26 @@ enum Here {
 struct Survey {
     flavor: Flavor,
     uses: BTreeSet<Use>,
-    doubts: Vec<Doubt>,
+    caveats: Vec<Caveat>,
 }
 
-/// The doubts about what an import is going to copy.
+/// The caveats about what an import is going to copy.
 pub async fn of_plan(
     connection: &mut Connection,
     target: &mut dyn Target,
     plan: &Plan,
-) -> Result<Vec<Doubt>> {
+) -> Result<Vec<Caveat>> {
     let items = plan.items.iter().filter(|item| item.problem.is_none());
     let objects = Vec::from_iter(items.map(|item| (&item.object, &item.definition[..])));
     find(connection, target, &objects, &Vec::from_iter(plan.copied_programs())).await
 }
 
-/// The doubts about all that the source has now, however it has come here.
+/// The caveats about all that the source has now, however it has come here.
 pub async fn of_source(
     connection: &mut Connection,
     target: &mut dyn Target,
     filter: &Filter,
-) -> Result<Vec<Doubt>> {
+) -> Result<Vec<Caveat>> {
     let shown = plan::definitions(connection, filter).await?;
     let readable = shown.iter().filter_map(|(it, text)| Some((it, text.as_ref().ok()?.as_bytes())));
     let objects = Vec::from_iter(readable);
@@ -131,15 +131,15 @@ pub async fn of_source(
     find(connection, target, &objects, &Vec::from_iter(&programs)).await
 }
 
-/// The doubts about the statements of clients, which hold whatever the source stores.
+/// The caveats about the statements of clients, which hold whatever the source stores.
 pub async fn of_clients(
     connection: &mut Connection,
     target: &mut dyn Target,
-) -> Result<Vec<Doubt>> {
+) -> Result<Vec<Caveat>> {
     let mut survey = Survey::new(connection.flavor);
     survey.add(Use::Client, "DIALECT".into(), "the SQL of its clients");
     survey.add_settings(connection, target).await?;
-    Ok(survey.doubts)
+    Ok(survey.caveats)
 }
 
 /// Whether a migration compares this variable with the source's.
@@ -147,18 +147,18 @@ pub fn is_compared(variable: &str) -> bool {
     VARIABLES.iter().any(|it| it.0 == variable)
 }
 
-/// A statement that doubts hold up.
+/// A statement that a caveat stops.
 #[derive(Clone, Copy)]
 pub enum Step {
     Copy,
     Switchover,
 }
 
-/// Fails if there is any doubt.
-pub fn refuse(doubts: &[Doubt], step: Step) -> Result<()> {
+/// Fails if there is any caveat.
+pub fn refuse(caveats: &[Caveat], step: Step) -> Result<()> {
     // The flag would pass over a setting that one statement can put right.
-    let settings = Vec::from_iter(doubts.iter().filter_map(|it| it.name.strip_prefix(SETTING)));
-    let Some(Doubt { name, why }) = doubts.first() else { return Ok(()) };
+    let settings = Vec::from_iter(caveats.iter().filter_map(|it| it.name.strip_prefix(SETTING)));
+    let Some(Caveat { name, why }) = caveats.first() else { return Ok(()) };
     let example = match settings.is_empty() {
         true => format!("{name}: {why}"),
         false => format!("These settings differ: {}", settings.join(", ")),
@@ -171,7 +171,7 @@ pub fn refuse(doubts: &[Doubt], step: Step) -> Result<()> {
         "Nothing was changed, because {} definitions or settings may give other results here. \
          CHECK REPLICATION SOURCE{compare} lists them. Set the settings, test the rest, and run \
          {statement} ACCEPT UNCERTAIN or add --accept-uncertain. {example:.250}",
-        doubts.len()
+        caveats.len()
     );
     Err(Error::new(1235, message))
 }
@@ -181,7 +181,7 @@ async fn find(
     target: &mut dyn Target,
     objects: &[(&Object, &[u8])],
     programs: &[&Program],
-) -> Result<Vec<Doubt>> {
+) -> Result<Vec<Caveat>> {
     let mut survey = Survey::new(connection.flavor);
     let mut tables = Tables::new();
     for (object, text) in objects.iter().filter(|it| !it.0.is_view) {
@@ -197,12 +197,12 @@ async fn find(
         survey.add(Use::Program, program.label(), "its body");
     }
     survey.add_settings(connection, target).await?;
-    Ok(survey.doubts)
+    Ok(survey.caveats)
 }
 
 impl Survey {
     fn new(flavor: Flavor) -> Survey {
-        Survey { flavor, uses: BTreeSet::new(), doubts: Vec::new() }
+        Survey { flavor, uses: BTreeSet::new(), caveats: Vec::new() }
     }
 
     fn add(&mut self, used: Use, name: String, part: &str) {
@@ -213,7 +213,7 @@ impl Survey {
             Flavor::MySql | Flavor::Underpin => return,
         };
         let why = format!("{part} was written for {dialect}, and has MySQL 8.4's meaning here");
-        self.doubts.push(Doubt { name, why });
+        self.caveats.push(Caveat { name, why });
     }
 
     fn add_table(&mut self, object: &Object, table: &Table) {
@@ -229,7 +229,7 @@ impl Survey {
         }
         if self.flavor != Flavor::Underpin && table.indexes.iter().any(|it| it.fulltext.is_some()) {
             self.uses.insert(Use::Search);
-            self.doubts.push(Doubt { name: path(&object.name), why: SEARCH.into() });
+            self.caveats.push(Caveat { name: path(&object.name), why: SEARCH.into() });
         }
     }
 
@@ -266,7 +266,7 @@ impl Survey {
                                without them it can neither take forwarded writes nor become a replica";
                 }
                 let why = format!("it is '{shown}' on the source and '{own}' here, {advice}");
-                self.doubts.push(Doubt { name: format!("{SETTING}{name}"), why });
+                self.caveats.push(Caveat { name: format!("{SETTING}{name}"), why });
             }
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! What an import and a comparison need of the SQL engine.
 
-use super::programs::Aspects;
+use super::programs::ProgramParts;
 use crate::binlog::text;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -46,7 +46,7 @@ pub trait Target: Send {
     /// Keeps clients from changing the tables of these databases, and releases all others.
     fn reserve<'a>(&'a mut self, databases: &'a BTreeSet<String>) -> BoxFuture<'a, Result<()>>;
     /// Checks the definition of a stored program without running it, and returns its parts.
-    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects>;
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<ProgramParts>;
     /// Creates a program as if its database had this collation.
     fn create_program<'a>(
         &'a mut self,
@@ -78,7 +78,7 @@ pub struct ViewFindings {
     /// Why its query could not be compared.
     pub error: Option<String>,
     /// Why equal queries could look as different as these do.
-    pub doubt: Option<String>,
+    pub caveat: Option<String>,
 }
 
 /// The rows of a query with a small result. NULL is an empty text.

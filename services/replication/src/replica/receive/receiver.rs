@@ -3,7 +3,7 @@
 use super::assembler::{Assembled, Assembler, Piece};
 use crate::binlog::compression;
 use crate::replica::client::connection::{Connection, is_end, lost};
-use crate::replica::client::environment::Facts;
+use crate::replica::client::environment::Environment;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Coordinates;
 use crate::replica::client::{coverage, login};
@@ -71,7 +71,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     });
     met.await?;
     let has_filter = !config.filter().is_empty();
-    let facts = Facts::ask(&mut connection, has_filter).await?;
+    let env = Environment::ask(&mut connection, has_filter).await?;
     let may_become_unfit = coverage::logs_only_own_changes(&mut connection).await?;
     if may_become_unfit {
         check_coverage(replica, config, &mut connection).await?;
@@ -91,7 +91,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
                 (config.source_id, config.source_uuid) = (source_id, source_uuid);
                 (config.is_connected, config.receiver.fault) = (true, None);
                 config.is_untried = false;
-                config.facts.update(&facts);
+                config.env.update(&env);
             });
             connected.await?;
         }
@@ -103,25 +103,25 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             }
             asked_at = replica.db.now();
         }
-        if segment.iter().any(|it| Facts::may_change_with(&it.events)) {
+        if segment.iter().any(|it| Environment::may_change_with(&it.events)) {
             let mut second = login::connect(source, 0).await?;
-            let facts = facts.ask_again(&mut second, has_filter).await?;
+            let env = env.ask_again(&mut second, has_filter).await?;
             second.quit().await;
-            replica.report(config.receiver.run, |config| config.facts.update(&facts)).await?;
+            replica.report(config.receiver.run, |config| config.env.update(&env)).await?;
         }
         let subjects = segment.iter().filter_map(|it| Subject::of_definition(&it.events));
-        let subjects = Vec::from_iter(subjects.filter(|it| Facts::is_about(it, has_filter)));
+        let subjects = Vec::from_iter(subjects.filter(|it| Environment::is_about(it, has_filter)));
         if !subjects.is_empty() {
             let noted = replica.report(config.receiver.run, |config| {
-                subjects.iter().for_each(|subject| config.facts.note(subject, has_filter));
+                subjects.iter().for_each(|subject| config.env.note(subject, has_filter));
             });
             noted.await?;
         }
         let parts = segment.iter().map(|it| &it.events).chain(piece.iter().map(|it| &it.events));
-        let creates_temporary_table = parts.flatten().any(Facts::creates_temporary_table);
+        let creates_temporary_table = parts.flatten().any(Environment::creates_temporary_table);
         if creates_temporary_table {
             let run = config.receiver.run;
-            replica.report(run, |config| config.facts.logs_temporary_tables = true).await?;
+            replica.report(run, |config| config.env.logs_temporary_tables = true).await?;
         }
         for relayed in &mut segment {
             if let Some(pieces) = &mut relayed.pieces {

@@ -163,7 +163,7 @@ impl Replica {
             let mut config =
                 config.filter(|it| !it.source.host.is_empty()).ok_or_else(no_source)?;
             config.is_promoting &= !roles.receiver;
-            config.is_parting &= !roles.receiver;
+            config.is_handing_over &= !roles.receiver;
             let Config { receiver, applier, .. } = &mut config;
             for (role, is_named) in [(receiver, roles.receiver), (applier, roles.applier)] {
                 if is_named && role.run.is_none() {
@@ -173,7 +173,7 @@ impl Replica {
             Ok(Some(config))
         });
         started.await?;
-        self.duty.announce().await;
+        self.task.announce().await;
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! One node's handle on the replica. The other modules add their operations to it.
 
 use crate::database_error;
-use crate::duty::Duty;
+use crate::elected_task::ElectedTask;
 use handle::db::Database;
 use kit::resources::Client;
 use sql_store::Store;
@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 pub struct Replica {
     pub(crate) store: Store,
     pub(crate) db: Database,
-    pub(crate) duty: Duty,
+    pub(crate) task: ElectedTask,
     /// Counts what the receiver has read from the source.
     pub(crate) packets: AtomicU64,
     /// Wakes the applier.
@@ -34,14 +34,14 @@ pub struct Replica {
 impl Replica {
     /// It sends no request until it is used.
     pub fn new(context: &kit::Context, store: Store, fence_command: Vec<String>) -> Arc<Replica> {
-        let (db, duty) = (store.database().clone(), Duty::new("sql-replica", context));
+        let (db, task) = (store.database().clone(), ElectedTask::new("sql-replica", context));
         let (packets, received, copy_is_needed, awaited_snapshot) = Default::default();
         let client = context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into());
         let secrets = context.secrets();
         Arc::new(Replica {
             store,
             db,
-            duty,
+            task,
             packets,
             received,
             copy_is_needed,
@@ -54,7 +54,7 @@ impl Replica {
 
     /// Lets this node look for a source that a restore may have brought.
     pub fn wake(&self) {
-        self.duty.wake();
+        self.task.wake();
     }
 
     /// Runs background work as a request, so that it can use the memory budget and the compute pool.

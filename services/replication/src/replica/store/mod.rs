@@ -1,9 +1,9 @@
 //! What the replica stores, and the operations that change it.
 
+pub mod barrier;
 pub mod control;
 pub mod exclusion;
 pub mod handle;
-pub mod hold;
 pub mod missing;
 pub mod pieces;
 pub mod progress;

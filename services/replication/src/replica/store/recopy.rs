@@ -200,8 +200,8 @@ impl Replica {
     /// `COPY TABLE`: has tables copied again as soon as the replica runs.
     pub async fn copy_again(&self, names: Vec<TableName>) -> Result<()> {
         let config = self.config().await?.ok_or_else(no_source)?;
-        if let Some(obstacle) = self.obstacle_to_copying(&config) {
-            return Err(Error::new(1872, format!("No table can be copied: {obstacle}")));
+        if let Some(reason) = self.why_not_copyable(&config) {
+            return Err(Error::new(1872, format!("No table can be copied: {reason}")));
         }
         let mut connection = catalog::connect(&config.source).await?;
         for name in &names {
@@ -258,7 +258,7 @@ impl Replica {
     }
 
     /// Why the applier must stop where it would have a table copied.
-    pub(crate) fn obstacle_to_copying(&self, config: &Config) -> Option<&'static str> {
+    pub(crate) fn why_not_copyable(&self, config: &Config) -> Option<&'static str> {
         if config.source.host.is_empty() {
             Some("there is no source")
         } else if config.import_filter.is_some() {

@@ -5,8 +5,8 @@
 //! Changing the source begins a new *epoch*, which discards the relay log and both positions in it
 //! with one write.
 
-use super::hold::Hold;
-use crate::replica::client::environment::Facts;
+use super::barrier::Barrier;
+use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Coordinates;
@@ -66,13 +66,13 @@ pub struct Config {
     #[serde(default)]
     pub is_promoting: bool,
     /// Whether any promotion has begun, so that no more writes are forwarded.
-    #[serde(default)]
-    pub is_parting: bool,
+    #[serde(default, rename = "is_parting")]
+    pub is_handing_over: bool,
     /// The receiver stores these before the events that they explain.
-    #[serde(default)]
-    pub facts: Facts,
-    #[serde(default)]
-    pub hold: Option<Hold>,
+    #[serde(default, rename = "facts")]
+    pub env: Environment,
+    #[serde(default, rename = "hold")]
+    pub barrier: Option<Barrier>,
     /// Replaces the source's filter while an import brings its finished tables up to date.
     #[serde(default)]
     pub import_filter: Option<Filter>,
@@ -101,7 +101,7 @@ pub struct Applied {
     pub coordinates: Coordinates,
     /// How many transactions an administrator has asked to skip.
     pub skip: u64,
-    /// Counts stops and changes of the source, which thereby fail the claim of a running statement.
+    /// Counts stops and changes of the source, which thereby fail the checkpoint of a running statement.
     pub stops: u64,
 }
 
@@ -111,7 +111,7 @@ impl Config {
     }
 
     pub fn refuses_forwarding(&self) -> bool {
-        self.is_parting || self.is_promoting
+        self.is_handing_over || self.is_promoting
     }
 
     pub fn is_running(&self) -> bool {

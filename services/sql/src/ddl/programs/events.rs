@@ -180,7 +180,7 @@ async fn store(
     op.session.engine.events.mark().await?;
     edit.put(Record::Program(program))?;
     super::publish_with(op, edit, &definer, schedule).await?;
-    op.session.engine.events.duty.announce().await;
+    op.session.engine.events.task.announce().await;
     Ok(())
 }
 

@@ -5,7 +5,7 @@
 //! while a MySQL server [follows](followers).
 
 use super::defaults;
-use crate::binlog::{doubts, followers, known};
+use crate::binlog::{expressions, followers, known};
 use crate::ddl::alter::{copies, has_rows};
 use crate::ddl::operation::Operation;
 use crate::ddl::{conversion, numbering};
@@ -117,7 +117,7 @@ pub fn has_uncertain_default(
             None => is_new && known::dependency(new, column, op.cx)?.is_some(),
             Some(it) => {
                 (it.stored && is_copied || conversion::may_change(old, new, column))
-                    && doubts::concern(new, column)?
+                    && expressions::concern(new, column)?
             }
         };
         if is_uncertain {
@@ -159,7 +159,7 @@ fn constrained_default<'a>(old: &Table, new: &'a Table) -> Option<&'a str> {
 /// Each server has its own system time zone.
 fn check_zones(old: &Table, new: &Table) -> Result<()> {
     let uses_system =
-        |it: &Table| doubts::zones(&Arc::new(it.clone())).map(|it| it == Zones::System);
+        |it: &Table| expressions::zones(&Arc::new(it.clone())).map(|it| it == Zones::System);
     if uses_system(new)? && !uses_system(old)? {
         return Err(Error::unsupported(
             "CONVERT_TZ with the zone SYSTEM in a generated column, which a MySQL replica would \

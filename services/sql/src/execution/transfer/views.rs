@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-/// A query that takes longer is judged only by its tables.
+/// A query that takes longer is compared only by its tables.
 const QUERY_MS_MAX: u32 = 5000;
 const INTERRUPTED: u16 = 1317;
 const TIMED_OUT: u16 = 3024;
@@ -102,11 +102,11 @@ async fn compare_queries(worker: &mut Worker, view: &View, query: &str) -> Resul
     match (theirs.rows, ours.rows, theirs.dependency.or(ours.dependency).or(lossy)) {
         _ if theirs.tables != ours.tables => findings.differing.push("query"),
         (Err(why), ..) | (_, Err(why), _) => {
-            findings.doubt = Some(format!("only its tables were compared, because {why}"));
+            findings.caveat = Some(format!("only its tables were compared, because {why}"));
         }
         (Ok(theirs), Ok(ours), _) if theirs == ours => {}
         (_, _, Some(part)) => {
-            findings.doubt = Some(format!("its query gives other rows, which depend on {part}"));
+            findings.caveat = Some(format!("its query gives other rows, which depend on {part}"));
         }
         (_, _, None) => findings.differing.push("query"),
     }

@@ -12,7 +12,7 @@ use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Rule};
 use crate::text::quote_name;
 use crate::{access, ddl};
-use promotion::Manner;
+use promotion::Promotion;
 use replication::replica::{Replica, Source};
 use replication::source::{self, EventListing, Position};
 use sql_query::schema::{Authors, TableName};
@@ -108,9 +108,9 @@ async fn execute(
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {
-            let manner = if *fences { Manner::Fenced } else { Manner::Unfenced };
+            let kind = if *fences { Promotion::Fenced } else { Promotion::Unfenced };
             let exclusion = replica.exclude_others().await?;
-            return promotion::promote(session, &exclusion, manner, &[]).await.map(Some);
+            return promotion::promote(session, &exclusion, kind, &[]).await.map(Some);
         }
         Command::ShowFormerSource => {
             return Ok(Some(promotion::former_source(replica.former_source().await?)));

@@ -5,13 +5,13 @@ use crate::listing::{Listing, row};
 use crate::session::Session;
 use crate::session::source_link::SWITCH;
 use replication::GtidSet;
-use replication::replica::{Exclusion, Farewell, FormerSource, FormerState, Status};
+use replication::replica::{Exclusion, FormerSource, FormerState, Handover, Status};
 use sql_types::Result;
 use std::sync::Arc;
 
-/// How the cluster parts from its source.
+/// How the cluster leaves its source.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum Promotion {
     Fenced,
     Unfenced,
     /// The source is read-only, and its last transaction is here.
@@ -22,16 +22,16 @@ pub enum Manner {
 pub async fn promote(
     session: &mut Session,
     exclusion: &Exclusion,
-    manner: Manner,
+    kind: Promotion,
     uncertain: &[String],
 ) -> Result<Listing> {
     let engine = Arc::clone(&session.engine);
     let replica = &engine.replication.replica;
     replica.check_not_copying().await?;
     let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);
-    let farewell = match manner {
-        Manner::Switchover => Farewell { is_complete: true, has_own_source: false },
-        _ => replica.part(forwards).await?,
+    let handover = match kind {
+        Promotion::Switchover => Handover { is_complete: true, has_own_source: false },
+        _ => replica.end_forwarding(forwards).await?,
     };
     let mut status = replica.drain().await?;
     replica_status::forget_created(&mut status, &*engine.newest_catalog().await?);
@@ -41,15 +41,15 @@ pub async fn promote(
     own.add(identity.uuid, 1, engine.executed().await?.gtids.last(identity.uuid));
     exclusion.check().await?;
     set_read_only(session, false).await?;
-    if manner != Manner::Unfenced {
+    if kind != Promotion::Unfenced {
         replica.watch_former_source(&status).await?;
     }
     replica.reset(true).await?;
-    let (applied, mut warning) = (&status.applied, warning(&status, manner, &prepared, uncertain));
-    if forwards && !farewell.is_complete {
+    let (applied, mut warning) = (&status.applied, warning(&status, kind, &prepared, uncertain));
+    if forwards && !handover.is_complete {
         warning += " Writes that this cluster has forwarded may be among what is not here.";
     }
-    if farewell.has_own_source {
+    if handover.has_own_source {
         warning += " The source replicates another server, whose writers are not stopped.";
     }
     let row = row![&*applied.file, applied.offset, applied.gtids_text(), warning, own.to_string()];
@@ -92,9 +92,9 @@ pub fn former_source(former: Option<FormerSource>) -> Listing {
     Listing::with(headings, former.map(row).into_iter().collect())
 }
 
-fn warning(status: &Status, manner: Manner, prepared: &[String], uncertain: &[String]) -> String {
-    let mut sentences = vec![String::from(match (manner, status.is_connected) {
-        (Manner::Switchover, _) => "",
+fn warning(status: &Status, kind: Promotion, prepared: &[String], uncertain: &[String]) -> String {
+    let mut sentences = vec![String::from(match (kind, status.is_connected) {
+        (Promotion::Switchover, _) => "",
         (_, true) => {
             "The source was still reachable. What it committed after this position is not here. \
              Make sure that nothing writes to it any more."
@@ -104,7 +104,7 @@ fn warning(status: &Status, manner: Manner, prepared: &[String], uncertain: &[St
              you recover it from its binlog."
         }
     })];
-    if manner == Manner::Fenced && status.source_id == 0 {
+    if kind == Promotion::Fenced && status.source_id == 0 {
         sentences.push("It is not fenced, because this cluster has never reached it.".into());
     }
     let ignored = status.source.filter.ignored_tables.iter();

@@ -1,7 +1,7 @@
 //! Brings the replica to the position of a snapshot of the source, and keeps it there.
 //!
 //! The applier pauses while the snapshot begins, and then goes on only up to its position. So the
-//! source never waits for the replica. A hold expires unless it is renewed, because the node that
+//! source never waits for the replica. A barrier expires unless it is renewed, because the node that
 //! has placed it may die.
 
 use super::control::no_source;
@@ -26,7 +26,7 @@ pub const REPLICA_BROKEN: u16 = 1872;
 
 /// The position beyond which the applier does not go.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hold {
+pub struct Barrier {
     id: u64,
     file: String,
     offset: u64,
@@ -34,20 +34,20 @@ pub struct Hold {
     until_seconds: u64,
 }
 
-impl Hold {
+impl Barrier {
     /// Begins a snapshot on the source, and returns when the replica is at its position.
     pub async fn at_snapshot(
         replica: &Replica,
         connection: &mut Connection,
         must_lock: bool,
-    ) -> Result<(Hold, Mark)> {
+    ) -> Result<(Barrier, Mark)> {
         loop {
-            let (hold, mark) = Hold::at_position(replica, connection, must_lock).await?;
+            let (barrier, mark) = Barrier::at_position(replica, connection, must_lock).await?;
             if !replica.is_copying().await? {
-                return Ok((hold, mark));
+                return Ok((barrier, mark));
             }
             // The copy needs a later position.
-            hold.release(replica).await?;
+            barrier.release(replica).await?;
             connection.query("UNLOCK TABLES").await?;
         }
     }
@@ -56,15 +56,15 @@ impl Hold {
         replica: &Replica,
         connection: &mut Connection,
         must_lock: bool,
-    ) -> Result<(Hold, Mark)> {
+    ) -> Result<(Barrier, Mark)> {
         catch_up(replica, &Mark::read(connection).await?, None).await?;
         let mut attempt = 1;
-        let (hold, mark) = loop {
+        let (barrier, mark) = loop {
             let pause = replica.store.begin(Isolation::ReadCommitted);
             let applied = Applied::lock(&pause).await?;
             let (config, time) =
                 (replica.config().await?.ok_or_else(no_source)?, now(replica).await?);
-            if config.hold.as_ref().is_none_or(|other| other.has_expired(time)) {
+            if config.barrier.as_ref().is_none_or(|other| other.has_expired(time)) {
                 let begun = snapshot::begin(&replica.db, connection, must_lock).await?;
                 let mark = begun.ok_or_else(|| Error::new(1381, "The source has no binlog"))?;
                 // MariaDB sends a transaction a moment before its snapshots have it.
@@ -73,19 +73,19 @@ impl Hold {
                 if !is_past || must_lock || attempt == 3 {
                     let (id, file) = (replica.db.random(), mark.file.clone());
                     let until_seconds = now(replica).await?.as_secs() + LIFETIME_SECONDS;
-                    let hold = Hold { id, file, offset: mark.offset, until_seconds };
-                    let set = |it: Config| Config { hold: Some(hold.clone()), ..it };
+                    let barrier = Barrier { id, file, offset: mark.offset, until_seconds };
+                    let set = |it: Config| Config { barrier: Some(barrier.clone()), ..it };
                     replica.update(|config| Ok(config.map(set))).await?;
                     // This fails if the lock was lost, so that the applier may have gone on.
                     pause.commit().await.map_err(sql_query::store_error)?;
-                    break (hold, mark);
+                    break (barrier, mark);
                 }
                 attempt += 1;
             }
             pause.rollback().await;
             replica.db.sleep(POLL).await;
         };
-        catch_up(replica, &mark, Some(&hold)).await.map(|()| (hold, mark))
+        catch_up(replica, &mark, Some(&barrier)).await.map(|()| (barrier, mark))
     }
 
     pub fn has_expired(&self, now: Duration) -> bool {
@@ -104,15 +104,15 @@ impl Hold {
 
     async fn replace(&self, replica: &Replica, renews: bool) -> Result<()> {
         let now = now(replica).await?;
-        let renewed = Hold { until_seconds: now.as_secs() + LIFETIME_SECONDS, ..self.clone() };
+        let renewed = Barrier { until_seconds: now.as_secs() + LIFETIME_SECONDS, ..self.clone() };
         let replaced = replica.update(|config| match config {
             Some(config)
                 if config
-                    .hold
+                    .barrier
                     .as_ref()
                     .is_some_and(|it| it.id == self.id && !it.has_expired(now)) =>
             {
-                Ok(Some(Config { hold: renews.then(|| renewed.clone()), ..config }))
+                Ok(Some(Config { barrier: renews.then(|| renewed.clone()), ..config }))
             }
             _ => Err(Error::new(1205, "The replica has left the snapshot's position; try again")),
         });
@@ -154,14 +154,14 @@ impl Replica {
     }
 }
 
-/// Waits until the replica has reached a mark, as long as it makes progress. Without a hold, it
+/// Waits until the replica has reached a mark, as long as it makes progress. Without a barrier, it
 /// also waits for the tables that are being copied again.
-pub async fn catch_up(replica: &Replica, mark: &Mark, hold: Option<&Hold>) -> Result<()> {
+pub async fn catch_up(replica: &Replica, mark: &Mark, barrier: Option<&Barrier>) -> Result<()> {
     // A source that has followed this cluster has its GTIDs, which are never applied here.
     let mut mark = mark.clone();
     mark.gtids.remove_server(Identity::load(&replica.store).await?.uuid);
     let (mut last, mut moved_at) = (None, replica.db.now());
-    while !match hold {
+    while !match barrier {
         Some(_) => replica.reach_position(&mark, POLL).await?,
         None => replica.reach(&mark, POLL).await?,
     } {
@@ -186,8 +186,8 @@ pub async fn catch_up(replica: &Replica, mark: &Mark, hold: Option<&Hold>) -> Re
                 "The replica is behind its source, and makes no progress",
             ));
         }
-        if let Some(hold) = hold {
-            hold.replace(replica, true).await?;
+        if let Some(barrier) = barrier {
+            barrier.replace(replica, true).await?;
         }
     }
     Ok(())

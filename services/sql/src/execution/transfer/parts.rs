@@ -6,7 +6,7 @@ use crate::syntax::definition::Definition;
 use crate::syntax::program::event::{EventClauses, ScheduleSpec};
 use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
 use crate::syntax::{self, Statement};
-use replication::replica::Aspects;
+use replication::replica::ProgramParts;
 use sql_query::schema::{ColumnDefault, Table};
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Collation, Context, Error, Result, SqlMode};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Reads what SHOW CREATE has printed.
-pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
+pub fn of_program(text: &[u8], mode: SqlMode) -> Result<ProgramParts> {
     let wrong = || Error::syntax("the source has shown no definition of a stored program");
     let Statement::Definition(Definition::Program(change)) = syntax::parse(text, mode)? else {
         return Err(wrong());
@@ -22,7 +22,7 @@ pub fn of_program(text: &[u8], mode: SqlMode) -> Result<Aspects> {
     match &change.action {
         Action::CreateRoutine(spec) => of_routine(spec, mode),
         Action::CreateEvent(clauses) => of_event(clauses, mode),
-        Action::CreateTrigger(spec) => Ok(Aspects::from([
+        Action::CreateTrigger(spec) => Ok(ProgramParts::from([
             ("timing", format!("{} {}", timing_name(spec.timing), event_name(spec.event))),
             ("body", words(spec.body.as_bytes(), mode)?),
         ])),
@@ -35,7 +35,7 @@ pub fn table(text: &[u8], cx: &Context) -> Result<Arc<Table>> {
     let Statement::Definition(Definition::CreateTable(spec)) = syntax::parse(text, cx.mode)? else {
         return Err(Error::syntax("the server has shown no definition of a table"));
     };
-    Ok(super::rehearsal::table("", &spec, cx)?.table)
+    Ok(super::dry_run::table("", &spec, cx)?.table)
 }
 
 /// The defaults and the checks in what SHOW CREATE TABLE has printed.
@@ -83,14 +83,14 @@ fn essence(sql: &str) -> Result<String> {
     Ok(Vec::from_iter(words).join(" "))
 }
 
-fn of_routine(spec: &RoutineSpec, mode: SqlMode) -> Result<Aspects> {
+fn of_routine(spec: &RoutineSpec, mode: SqlMode) -> Result<ProgramParts> {
     let result = spec.returns.as_ref().map(|ty| declared_type("", ty, Collation::DEFAULT));
     // MariaDB prints a display width for each integer.
     let result = result.transpose()?.map(|ty| match ty.is_integer() {
         true => format!("{:?}", ty.range()),
         false => ty.sql(),
     });
-    Ok(Aspects::from([
+    Ok(ProgramParts::from([
         ("parameters", words(spec.parameter_text.as_bytes(), mode)?),
         ("result", result.unwrap_or_default()),
         ("SQL SECURITY", (spec.characteristics.runs_as_invoker == Some(true)).to_string()),
@@ -99,7 +99,7 @@ fn of_routine(spec: &RoutineSpec, mode: SqlMode) -> Result<Aspects> {
 }
 
 /// Its status is left out, because a replica's events are disabled.
-fn of_event(clauses: &EventClauses, mode: SqlMode) -> Result<Aspects> {
+fn of_event(clauses: &EventClauses, mode: SqlMode) -> Result<ProgramParts> {
     let part = |text: &Option<Vec<u8>>| words(text.as_deref().unwrap_or_default(), mode);
     let schedule = match &clauses.schedule {
         Some(ScheduleSpec::At(at)) => words(at, mode)?,
@@ -108,7 +108,7 @@ fn of_event(clauses: &EventClauses, mode: SqlMode) -> Result<Aspects> {
         }
         None => String::new(),
     };
-    Ok(Aspects::from([
+    Ok(ProgramParts::from([
         ("schedule", schedule),
         ("ON COMPLETION", (clauses.is_preserved == Some(true)).to_string()),
         ("body", words(clauses.body.as_deref().unwrap_or_default().as_bytes(), mode)?),

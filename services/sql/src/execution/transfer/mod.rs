@@ -2,18 +2,18 @@
 //!
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
-mod aspects;
-mod rehearsal;
+mod dry_run;
+mod parts;
 mod views;
 
 use super::Request;
-use crate::binlog::doubts;
+use crate::binlog::expressions;
 use crate::engine::Engine;
 use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
 use crate::session::{Session, importing};
-use crate::statements::replication::promotion::{self, Manner};
+use crate::statements::replication::promotion::{self, Promotion};
 use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::Transfer;
@@ -21,7 +21,7 @@ use crate::syntax::{self, Statement};
 use crate::{access, ddl, execution};
 use futures_util::future::BoxFuture;
 use replication::replica::{
-    Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, ViewFindings,
+    Comparison, Copied, Copier, ProgramParts, RowVisitor, Source, Target, ViewFindings,
     compare_with_replica,
 };
 use replication::source::Recorder;
@@ -74,7 +74,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
     worker.session.access.limit_to(&session.access.authors());
     Ok(match transfer {
         Transfer::Check => {
-            let found = Copier::connect(replica).await?.obstacles(worker).await?.into_iter();
+            let found = Copier::connect(replica).await?.findings(worker).await?.into_iter();
             let rows = found.map(|it| row![it.kind, it.name, it.effect]);
             Listing::with("Kind,Name:text,Effect:text", rows.collect())
         }
@@ -99,7 +99,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             let exclusion = replica.exclude_others().await?;
             let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
             let uncertain = copier.hand_over(worker).await?;
-            promotion::promote(session, &exclusion, Manner::Switchover, &uncertain).await?
+            promotion::promote(session, &exclusion, Promotion::Switchover, &uncertain).await?
         }
     })
 }
@@ -111,7 +111,7 @@ fn verdicts(other: &str, comparisons: Vec<Comparison>) -> Listing {
             it.theirs,
             it.ours,
             it.result(),
-            it.differences.as_deref().or(it.doubt.as_deref()).unwrap_or_default()
+            it.differences.as_deref().or(it.caveat.as_deref()).unwrap_or_default()
         ]
     };
     let headings = format!("Table,{other}_Rows:uint,Rows:uint,Result:text,Differences:text");
@@ -185,7 +185,7 @@ impl Target for Worker {
         else {
             return Ok(Vec::new());
         };
-        let stored = rehearsal::table(database, &table, &cx)?;
+        let stored = dry_run::table(database, &table, &cx)?;
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
     }
 
@@ -193,18 +193,19 @@ impl Target for Worker {
         &mut self,
         all: &[(&TableName, &[u8], SqlMode)],
     ) -> BTreeMap<TableName, Error> {
-        rehearsal::failing_views(&mut self.session, all)
+        dry_run::failing_views(&mut self.session, all)
     }
 
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>> {
-        aspects::table(definition, &self.session.new_context())
+        parts::table(definition, &self.session.new_context())
     }
 
     fn inspect_generated(&mut self, definition: &[u8]) -> Result<Vec<(String, String)>> {
         let (table, mut found) = (self.inspect_table(definition)?, Vec::new());
         for column in &table.columns {
-            found
-                .extend(doubts::unlisted_call(&table, column)?.map(|it| (column.name.clone(), it)));
+            found.extend(
+                expressions::unlisted_call(&table, column)?.map(|it| (column.name.clone(), it)),
+            );
         }
         Ok(found)
     }
@@ -214,15 +215,15 @@ impl Target for Worker {
     }
 
     fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>> {
-        aspects::of_table(definition, &self.session.new_context())
+        parts::of_table(definition, &self.session.new_context())
     }
 
     fn reserve<'a>(&'a mut self, databases: &'a BTreeSet<String>) -> BoxFuture<'a, Result<()>> {
         Box::pin(importing::mark(&mut self.session, databases))
     }
 
-    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects> {
-        aspects::of_program(definition, mode)
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<ProgramParts> {
+        parts::of_program(definition, mode)
     }
 
     fn create_program<'a>(

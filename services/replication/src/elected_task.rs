@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_secs(1);
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(5);
 
 /// One node's part in such work.
-pub struct Duty {
+pub struct ElectedTask {
     name: &'static str,
     db: Database,
     peers: Peers,
@@ -48,7 +48,7 @@ impl kit::role::Work for Work {
         self.signals.woken.notify_one();
     }
 
-    /// All duties read or write the rows of SQL.
+    /// All such tasks read or write the rows of SQL.
     fn check(&self) -> Later<bool> {
         let db = self.db.clone();
         Box::pin(async move { db.reach(&sql_store::restore::BUCKET).await.is_ok() })
@@ -63,9 +63,9 @@ impl kit::role::Work for Work {
     }
 }
 
-impl Duty {
+impl ElectedTask {
     /// `name` is that of the role.
-    pub fn new(name: &'static str, context: &kit::Context) -> Duty {
+    pub fn new(name: &'static str, context: &kit::Context) -> ElectedTask {
         let (peers, signals) = (context.peers().named(name), Arc::new(Signals::default()));
         let to_wake = Arc::clone(&signals);
         peers.serve(move |_, _| {
@@ -76,7 +76,7 @@ impl Duty {
         let work = Work { db: db.clone(), signals: Arc::clone(&signals) };
         let role = Role::new(name, &db, &peers, kit::role::PERIOD, work);
         context.add_role(&role);
-        Duty { name, db, peers, role, signals }
+        ElectedTask { name, db, peers, role, signals }
     }
 
     /// Lets this node look for work.
@@ -84,7 +84,7 @@ impl Duty {
         self.signals.woken.notify_one();
     }
 
-    /// Whether no other node can have the duty now. The work goes on for a moment after that ends.
+    /// Whether no other node can run the task now. The work goes on for a moment after that ends.
     pub fn is_certain(&self) -> bool {
         self.role.lease().is_some_and(|lease| lease.is_valid())
     }
