@@ -10,6 +10,9 @@ use sql_types::{DateTime, Error, Result, TimeZone};
 const WEEK_SECONDS: i64 = 7 * 86_400;
 /// How many instants one query asks about.
 const INSTANTS_MAX: usize = 500;
+/// These come before other names of the same rules, such as `Arctic/Longyearbyen`.
+const FAMILIAR: &str = "Europe/Berlin Europe/Paris Europe/London Europe/Amsterdam Europe/Zurich \
+    America/Chicago America/Los_Angeles America/Toronto Asia/Shanghai Asia/Kolkata Australia/Sydney";
 
 /// An offset such as `+08:00` or a name such as `Asia/Shanghai`, if one has the source's rules.
 pub async fn identify(connection: &mut Connection) -> Result<Option<String>> {
@@ -29,7 +32,8 @@ pub async fn identify_preferring(
     let agrees = |zone: &TimeZone, instants: &[i64], offsets: &[i64]| {
         instants.iter().map(|second| offset(zone, *second)).eq(offsets.iter().copied())
     };
-    let all = preferred.into_iter().chain(fixed).chain(TimeZone::all_named());
+    let familiar = FAMILIAR.split(' ').filter_map(|name| TimeZone::parse(name).ok());
+    let all = preferred.into_iter().chain(fixed).chain(familiar).chain(TimeZone::all_named());
     let candidates = Vec::from_iter(all.filter(|zone| agrees(zone, &weeks, &weekly)));
     for zone in candidates {
         let changes = weeks.windows(2).filter_map(|pair| change_between(&zone, pair[0], pair[1]));
