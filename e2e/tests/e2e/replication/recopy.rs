@@ -3,6 +3,7 @@
 use super::servers::{Client, MySql, PATIENCE, Underpin, text};
 use super::{BY_GTID, LEDGER, switch_over, wait_for};
 use underpin_e2e::cluster::Cluster;
+use underpin_e2e::gate::Gate;
 use underpin_e2e::wait;
 
 /// One step a line. Those that end with a comment may cause copies of the tables that it names.
@@ -103,6 +104,28 @@ fn tables_are_copied_again_while_the_rest_follows() {
 }
 
 #[test]
+fn a_copy_gives_way_to_a_schema_change_on_the_source() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(&format!("{LEDGER};\nUSE shop;\nCREATE TABLE t (a INT);\nINSERT INTO t VALUES (1)"));
+    let gate = Gate::start(maria.address, "SELECT `a` FROM");
+    replica.follow(gate.address(), BY_GTID);
+    replica.await_total(&mut source);
+    replica.run("COPY TABLE shop.t FROM REPLICATION SOURCE");
+    wait::until("the copy", PATIENCE, || gate.is_reached().then_some(()));
+    let migration = std::thread::spawn(move || {
+        source.run("ALTER TABLE t ADD b INT DEFAULT 2");
+        source
+    });
+    let log = || underpin.nodes.servers.process(0).unwrap().log();
+    wait::until("a new snapshot", PATIENCE, || log().find("is waiting for the table"));
+    gate.open();
+    let mut source = migration.join().unwrap();
+    source.book(1);
+    replica.catch_up(&mut source);
+}
+
+#[test]
 fn a_copy_that_the_source_denies_stops_the_replica_until_it_is_granted() {
     let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
@@ -180,7 +203,7 @@ fn deep_a_copy_outlasts_its_node_and_reaches_mysql_but_not_the_former_source() {
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_migrations_in_a_zone_with_daylight_saving_copy_only_what_is_in_doubt() {
+fn deep_migrations_in_a_zone_with_daylight_saving_copy_only_what_is_uncertain() {
     let (mysql, underpin) = (MySql::start_in_zone(1, "Europe/Berlin"), Underpin::start(1));
     let (mut source, mut replica) = (Client::connect(mysql.address), underpin.client(0));
     source.run(&format!("{LEDGER};\nUSE shop;\nSET time_zone = SYSTEM"));

@@ -8,7 +8,7 @@
 //!
 //! After any failure it begins again, so no step stores its progress. A snapshot does not cover
 //! definitions. So it also begins again if the relay log has a schema change of one of the tables
-//! between the snapshot and the reading of that table.
+//! between the snapshot and the reading of that table, or if one waits for that reading.
 
 use super::actions::Reader;
 use super::applier::Applier;
@@ -34,17 +34,20 @@ use crate::replica::store::recopy::{Recopy, deferred_range, warn_of_virtual_colu
 use crate::replica::store::relay::{Gtid, Relayed};
 use crate::replica::store::state::{Applied, Config};
 use crate::source::Origin;
+use futures_util::future::select;
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Direction, Isolation, Transaction, View};
 use sql_types::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How often it looks for tables that another node has added.
 const IDLE_POLL: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);
+const BLOCKED_POLL: Duration = Duration::from_millis(250);
 /// The deferred events of one transaction. The applier takes a quarter of this in turn.
 const REPLAY_BYTES: usize = 1 << 20;
 /// The code of an error after which it takes a new snapshot.
@@ -323,8 +326,24 @@ impl<'a> Attempt<'a> {
     async fn fill(&mut self, table: &Item, copy: &TableName) -> Result<u64> {
         let name = &table.object.name;
         self.locker.take_if(|_| table.object.has_snapshots);
-        let count = copy_rows(&mut self.connection, table, copy, &mut *self.target).await;
-        self.check_unchanged(&[name.clone()].into()).await?;
+        let mut probe = catalog::connect(&self.config.source).await?;
+        let touch = format!("SELECT 1 FROM {} LIMIT 0", path(name));
+        let count = async {
+            if !table.object.has_snapshots {
+                return copy_rows(&mut self.connection, table, copy, &mut *self.target).await;
+            }
+            self.connection.query(&touch).await?;
+            let rows = pin!(copy_rows(&mut self.connection, table, copy, &mut *self.target));
+            select(rows, pin!(fail_if_blocked(self.replica, &mut probe, &touch)))
+                .await
+                .factor_first()
+                .0
+        };
+        let count = count.await;
+        probe.quit().await;
+        if count.as_ref().err().is_none_or(|error| error.code != OUTDATED) {
+            self.check_unchanged(&[name.clone()].into()).await?;
+        }
         let count = count?;
         self.connection.query(snapshot::RELEASE_TABLES).await?;
         self.lock().await?.0.rollback().await;
@@ -458,6 +477,21 @@ impl<'a> Attempt<'a> {
             txn.commit().await.map_err(store_error)?;
         }
         Ok(())
+    }
+}
+
+/// A schema change waits for the copy's metadata lock, and all users of the table queue behind it.
+/// `query` is such a user. This never returns a number.
+async fn fail_if_blocked(replica: &Replica, probe: &mut Connection, query: &str) -> Result<u64> {
+    probe.query("SET lock_wait_timeout = 1, autocommit = 0").await?;
+    loop {
+        replica.db.sleep(BLOCKED_POLL).await;
+        match probe.query(query).await {
+            Err(error) if error.code == 1205 => {
+                return Err(Error::new(OUTDATED, "a statement there is waiting for the table"));
+            }
+            result => result.and(probe.query("ROLLBACK").await)?,
+        };
     }
 }
 
