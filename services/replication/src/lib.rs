@@ -17,6 +17,10 @@
 //! | `replica` | following another server |
 //! | `changefeed` | the changes as a topic of JSON records |
 //! | `elected_task` | electing the node that does background work |
+//!
+//! The steps for a new kind of binlog event are at the top of [`replica`]. A replica reaches SQL only
+//! through the traits [`replica::Session`] and [`replica::Target`], and a changefeed through
+//! [`changefeed::ReadTables`].
 
 mod binlog;
 pub mod changefeed;

@@ -4,6 +4,11 @@
 //! `sql_query` plans and runs queries, and `sql_types` has the values. This crate is the server
 //! around them. To follow a statement, start at `execution::execute`.
 //!
+//! A new statement gets a variant of `syntax::Statement` with its parser in `syntax`, an arm in
+//! `execution::dispatch`, and a function in `statements`. One that changes a definition is a variant
+//! of `syntax::definition::Definition` instead, with an arm in `ddl::run`. Ordinary statements meet
+//! replication only through `binlog`, `ddl::replica_safety`, `forward` and `Session::replay`.
+//!
 //! A module may use only those above it in this table, which `cargo xtask tidy` enforces.
 //!
 //! | module | what it does |

@@ -1,18 +1,7 @@
 //! The bytes of MySQL's binary log, version 4.
 //!
-//! | module | what it is about |
-//! | --- | --- |
-//! | `event` | the frame of an event, and the events without rows |
-//! | `query` | the event that carries a statement, with its session's settings |
-//! | `table` | table maps, and the events that carry rows |
-//! | `metadata` | the optional fields of a table map, compared with our columns |
-//! | `shape` | a table as its table map describes it |
-//! | `statement` | a statement that changes rows, with its context |
-//! | `value` | a value in a row image |
-//! | `decimal`, `json` | the two values with a format of their own |
-//! | `json_edit` | a change to a part of a JSON document |
-//! | `checksum` | the checksum of a row for CHECKSUM TABLE |
-//! | `compression` | compressed transactions and events |
+//! `event` has the frame and the kinds of events, `query` those that carry statements, and `table`
+//! those that carry rows.
 
 pub mod checksum;
 pub mod compression;

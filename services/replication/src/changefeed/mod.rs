@@ -1,12 +1,6 @@
 //! Changefeeds: the changes of tables as a topic of JSON records.
 //!
-//! | module | what it is about |
-//! | --- | --- |
-//! | `envelope` | one change as records in Debezium's format |
-//! | `reader` | from the binlog to a numbered stream of records |
-//! | `publisher` | from that stream to the topic, exactly once |
-//! | `snapshot` | the rows that exist when a changefeed begins, or that a schema change has not logged |
-//! | `restored` | keeps a restored topic in step with its tables |
+//! `reader` turns the binlog into a numbered stream of records, which `publisher` appends to the topic.
 
 mod envelope;
 mod publisher;

@@ -18,7 +18,8 @@
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //!
 //! A new kind of binlog event is decoded in `crate::binlog`, joined to its transaction in
-//! `receive::assembler`, and turned into an action in `apply::actions`.
+//! `receive::assembler`, and turned into an action in `apply::actions`. One that this cluster logs is
+//! written in `crate::source::Recorder`.
 
 mod apply;
 mod check;

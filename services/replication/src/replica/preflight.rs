@@ -263,7 +263,7 @@ impl Report {
         plan: &Plan,
         value: &(impl Fn(&str) -> &'a str + Sync),
     ) -> Result<()> {
-        let env = Environment::ask(connection, false).await?;
+        let env = Environment::ask(connection, false, None).await?;
         // Asking has changed the session's time zone.
         connection.query(crate::replica::client::catalog::SETTINGS).await?;
         let mut add =

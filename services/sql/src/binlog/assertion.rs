@@ -68,7 +68,7 @@ fn write(
     let virtuals = columns.iter().copied().filter(|at| table.columns[*at].is_virtual());
     let settings = match &Vec::from_iter(virtuals)[..] {
         [] => None,
-        virtuals => generated::find_settings(session, txn, table, row, virtuals)?,
+        virtuals => generated::find_settings(session, txn, table, (row, virtuals), SqlMode(0))?,
     };
     let (zone, mode) = settings.unwrap_or_else(|| (UTC.into(), SqlMode::ALLOW_INVALID_DATES));
     let mut cx = Context::default();
@@ -84,7 +84,7 @@ fn write(
     // Without a key, each assertion would make the replica scan the table.
     let mut problem = key.is_empty().then_some("need a primary key");
     for at in columns {
-        if virtual_dates::is_unverifiable(session, txn, [table, table], row, *at)? {
+        if virtual_dates::is_unverifiable(session, txn, table, row, *at)? {
             problem.get_or_insert("may differ for a zero or invalid date");
         }
     }

@@ -33,7 +33,7 @@ pub fn binding_context() -> Context {
 
 pub fn zones(table: &Arc<Table>) -> Result<Zones> {
     let mut needed = Zones::Offsets;
-    for sql in expressions(table).filter(|it| it.contains("convert_tz")) {
+    for sql in expression::generated(table).filter(|it| it.contains("convert_tz")) {
         let calls = expression_calls(sql, table, &Context::default())?;
         // A zone that is computed, as by IFNULL, may be any constant of the expression.
         let mut constants = calls.iter().flat_map(|it| &it.arguments).flat_map(|it| &it.constant);
@@ -53,7 +53,7 @@ pub fn zones(table: &Arc<Table>) -> Result<Zones> {
 
 /// Whether a column of this row gives the zone SYSTEM to a generated column.
 pub fn has_system_zone(table: &Table, row: &[Value]) -> bool {
-    let conversions = expressions(table).filter(|it| it.contains("convert_tz"));
+    let conversions = expression::generated(table).filter(|it| it.contains("convert_tz"));
     let inputs = conversions.flat_map(|it| expression::columns(it));
     inputs.filter_map(|name| row.get(table.column_named(&name)?)).any(names_system)
 }
@@ -75,9 +75,5 @@ pub fn zone_name(zone: &str) -> Option<String> {
 
 /// Whether a generated column may depend on `NO_BACKSLASH_ESCAPES`.
 pub fn matches_patterns(table: &Table) -> bool {
-    expressions(table).any(|it| it.to_ascii_lowercase().contains("like"))
-}
-
-fn expressions(table: &Table) -> impl Iterator<Item = &String> {
-    table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression))
+    expression::generated(table).any(|it| it.to_ascii_lowercase().contains("like"))
 }

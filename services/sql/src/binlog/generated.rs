@@ -56,7 +56,7 @@ pub fn settings_to_log(
         return Ok(None);
     }
     let excluded = modes_that_damage_indexes(&table, before.into_iter().chain(after).flatten());
-    Ok(match find_settings_without(session, txn, &table, (row, &columns), excluded)? {
+    Ok(match find_settings(session, txn, &table, (row, &columns), excluded)? {
         Some((zone, mode)) if zones == Zones::Names => {
             expressions::zone_name(&zone).map(|name| (name, mode)).or(stop)
         }
@@ -112,19 +112,9 @@ pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysi
     Ok(Arc::clone(&kept[0]))
 }
 
-/// A time zone and a mode under which some generated columns get the values that a row has.
+/// A time zone and a mode under which some generated columns get the values that a row has. The mode
+/// has none of the `excluded` flags.
 pub fn find_settings(
-    session: &mut Session,
-    txn: &Transaction,
-    table: &Arc<Table>,
-    row: &[Value],
-    columns: &[usize],
-) -> Result<Option<(String, SqlMode)>> {
-    find_settings_without(session, txn, table, (row, columns), SqlMode(0))
-}
-
-/// The same among the modes that have none of the `excluded` flags.
-pub fn find_settings_without(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
@@ -253,9 +243,8 @@ pub async fn stale_value(
 
 /// The positions in `old` of the columns that [`stale_value`] looks at for a client's statement.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let divides = |it: &Column| it.generated.as_ref().is_some_and(|it| it.expression.contains('/'));
-    let is_at_risk =
-        depends_on_writer(old) || old.columns.iter().any(divides) || gains_nulls(old, new);
+    let divides = expression::generated(old).any(|it| it.contains('/'));
+    let is_at_risk = depends_on_writer(old) || divides || gains_nulls(old, new);
     if is_at_risk { kept(old, new) } else { Vec::new() }
 }
 
@@ -269,11 +258,9 @@ fn kept(old: &Table, new: &Table) -> Vec<usize> {
 /// Whether the stored values of a table may depend on the settings of the session that wrote them.
 fn depends_on_writer(table: &Table) -> bool {
     let is_padded = |it: &Column| it.ty.kind == Kind::Char && it.ty.is_text();
-    let mut expressions =
-        table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
     involves_dates(table)
         || expressions::matches_patterns(table)
-        || expressions.any(|it| expression::inputs(table, it).any(is_padded))
+        || expression::generated(table).any(|it| expression::inputs(table, it).any(is_padded))
 }
 
 /// Whether a generated column becomes nullable in a table with stored ones. Those may have values
@@ -297,9 +284,8 @@ fn stored_columns(table: &Table) -> Vec<usize> {
 /// Whether a generated column may read or make a date.
 pub fn involves_dates(table: &Table) -> bool {
     let mut dates = table.columns.iter().filter(|column| column.ty.is_temporal());
-    let expressions =
-        || table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
-    expressions().any(|sql| has_date_word(sql))
+    let expressions = || expression::generated(table);
+    expressions().any(has_date_word)
         || dates.any(|date| {
             date.generated.is_some() || expressions().any(|it| expression::mentions(it, &date.name))
         })

@@ -14,11 +14,10 @@ use sql_types::{Result, Value};
 use std::sync::Arc;
 
 /// Whether the column `at`, whose calls are not all known, is virtual and meets such a date in a row.
-/// `computed` is the definition by which the row's value is computed.
 pub fn is_unverifiable(
     session: &mut Session,
     txn: &Transaction,
-    [table, computed]: [&Arc<Table>; 2],
+    table: &Arc<Table>,
     row: &[Value],
     at: usize,
 ) -> Result<bool> {
@@ -32,7 +31,7 @@ pub fn is_unverifiable(
     let irregular =
         Vec::from_iter(inputs.iter().copied().filter(|at| row[*at].is_irregular_date()));
     if irregular.is_empty() {
-        match generated::dates_met(session, txn, computed, (row, &virtuals))? {
+        match generated::dates_met(session, txn, table, (row, &virtuals))? {
             DatesMet::Valid => return Ok(false),
             DatesMet::Unreadable => {}
             _ => return Ok(true),

@@ -4,13 +4,6 @@
 //! Each node keeps it in memory as an immutable [`Catalog`]. That copy needs no invalidation:
 //! every snapshot and every granted lock reports the version of the catalog, and a statement that
 //! sees a newer version than it was planned with loads the changes and is planned again.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `stored` | the keys and values |
-//! | `programs`, `schedule` | procedures, functions, triggers and events, and when an event runs |
-//! | `cache` | a node's copy, and how it catches up |
-//! | `edit` | a transaction that changes the catalog |
 
 mod cache;
 mod edit;

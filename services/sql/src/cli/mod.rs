@@ -1,12 +1,4 @@
 //! The commands `underpin sql` and `underpin import mysql://…`.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `reader` | splits standard input into statements |
-//! | `dump`, `utf16` | recognise dumps, and decode files from Windows |
-//! | `output` | prints results |
-//! | `extract` | `underpin restore --only sql:…` |
-//! | `import` | `underpin import mysql://…` |
 
 mod dump;
 pub mod extract;

@@ -3,13 +3,6 @@
 //! [`execute`] makes the statement a request of its node, parses it, shows it in the process
 //! list, checks that the session still has its locks, runs it, and records its warnings and its
 //! duration.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `dispatch` | hands each kind of statement to the module that runs it |
-//! | `prepared` | prepares statements, and runs them with their parameters |
-//! | `programs` | runs procedures, functions, triggers and the bodies of events |
-//! | `transfer` | runs the steps of an import, which execute further statements |
 
 mod dispatch;
 mod prepared;

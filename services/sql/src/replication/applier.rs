@@ -59,8 +59,7 @@ struct Applier {
 
 pub fn open(engine: Arc<Engine>) -> BoxFuture<'static, Result<Box<dyn replica::Session>>> {
     Box::pin(async move {
-        let mut session = Session::for_replication(engine).await?;
-        session.replay.copies_rows = true;
+        let session = Session::for_replication(engine).await?;
         let (writers, writers_version, finders, settings, virtuals) = Default::default();
         let applier = Applier { session, writers, writers_version, finders, settings, virtuals };
         Ok(Box::new(applier) as Box<dyn replica::Session>)

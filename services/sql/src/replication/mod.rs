@@ -1,18 +1,6 @@
 //! Applies a source's binlog. The `replication` library receives the events, and runs them in the
-//! session that this module provides.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `applier` | executes the events of the relay log |
-//! | `gaps` | completes rows of which an event has only a part |
-//! | `determinism` | refuses statement events that have no narrow shape, or that fire triggers |
-//! | `settings` | refuses statement events that depended on a setting that the applier lacks |
-//! | `cascades`, `engines` | refuses foreign keys that act otherwise on the source |
-//! | `bulk` | reports the inserts that MariaDB has logged and then discarded |
-//! | `virtuals` | warns of virtual columns that the source may compute otherwise |
-//! | `programs` | applies the definitions of stored programs |
-//! | `definitions` | gives a schema change the meaning that it had on the source |
-//! | `safe_changes`, `collations`, `renames` | the schema changes that need no new copy of their table |
+//! session that `applier` provides. The other files check that an event has the source's result here,
+//! and `safe_changes` lists the schema changes that need no new copy of their table.
 
 pub mod applier;
 mod bulk;

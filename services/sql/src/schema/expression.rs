@@ -98,13 +98,7 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
 
 /// Fails if a table's definition would divide with other digits than a new global setting gives.
 pub fn check_division_digits(digits: &Value, table: &Table) -> Result<()> {
-    let computed = table.columns.iter().filter_map(|it| match (&it.generated, &it.default) {
-        (Some(generated), _) => Some(&generated.expression),
-        (_, Some(ColumnDefault::Expression(text))) => Some(text),
-        _ => None,
-    });
-    let mut all = computed.chain(table.checks.iter().map(|check| &check.expression));
-    let cx = Context::default();
+    let (mut all, cx) = (of_table(table), Context::default());
     if *digits == Value::UInt(DIVISION_DIGITS.into()) || !all.any(|it| divides(it, table, &cx)) {
         return Ok(());
     }
@@ -157,9 +151,19 @@ fn inputs_through<'a>(
 pub fn of_column(column: &Column) -> Option<&str> {
     match (&column.generated, &column.default) {
         (Some(generated), _) => Some(&generated.expression),
-        (None, Some(sql_query::schema::ColumnDefault::Expression(sql))) => Some(sql),
+        (None, Some(ColumnDefault::Expression(sql))) => Some(sql),
         _ => None,
     }
+}
+
+/// The expressions of a table's generated columns, defaults and checks.
+pub fn of_table(table: &Table) -> impl Iterator<Item = &str> {
+    table.columns.iter().filter_map(of_column).chain(table.checks.iter().map(|it| &*it.expression))
+}
+
+/// Those of its generated columns.
+pub fn generated(table: &Table) -> impl Iterator<Item = &str> {
+    table.columns.iter().filter_map(|it| Some(&*it.generated.as_ref()?.expression))
 }
 
 /// Whether a stored expression names a column.

@@ -4,16 +4,6 @@
 //! CREATE TABLE starts from a table without columns. As in MySQL, the order of the clauses hardly
 //! matters: those that drop or change something use its old name, and those that add a key use the
 //! new names of its columns.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `draft` | holds a definition while it is being changed |
-//! | `columns`, `indexes`, `constraints` | apply the clauses about each of these |
-//! | `fulltext`, `spatial` | check FULLTEXT and SPATIAL indexes |
-//! | `partitions`, `partition_text` | apply and print the clauses about partitions |
-//! | `expression` | converts expressions to their stored form |
-//! | `create_table` | writes the text of SHOW CREATE TABLE |
-//! | `system_tables` | defines the tables of `information_schema`, `performance_schema` and `sys` |
 
 pub mod columns;
 pub mod constraints;

@@ -134,6 +134,7 @@ impl Session {
         session.variables.set("sql_safe_updates", false.into());
         session.variables.set("transaction_read_only", false.into());
         session.variables.parse()?;
+        session.replay.copies_rows = true;
         session.limit_to_source().await?;
         Ok(session)
     }

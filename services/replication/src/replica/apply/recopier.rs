@@ -81,7 +81,7 @@ pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession)
             continue;
         }
         // This lets an applier go on that waits for an earlier attempt.
-        replica.change_recopy(|recopy, txn| recopy.discard_snapshot(txn)).await?;
+        replica.restart_copy(|_| ()).await?;
         let mut session = open_session().await?;
         let begun = Attempt::begin(replica, config, &mut *session, unversioned);
         let mut attempt = Box::pin(begun).await?;
@@ -92,7 +92,7 @@ pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession)
             continue;
         };
         drop(attempt);
-        replica.change_recopy(|recopy, txn| recopy.discard_snapshot(txn)).await?;
+        replica.restart_copy(|_| ()).await?;
         if error.code != OUTDATED {
             return Err(error);
         }
@@ -139,7 +139,6 @@ impl<'a> Attempt<'a> {
         let id = replica.db.random();
         let mark = begin_snapshot(replica, &mut connection, id).await.map_err(explain)?;
         let prefix = format!("{}{id:x}_", replica.copy_prefix().await?);
-        let pending = Recopy::default();
         Ok(Attempt {
             replica,
             config,
@@ -150,7 +149,7 @@ impl<'a> Attempt<'a> {
             id,
             mark,
             prefix,
-            pending,
+            pending: Recopy::default(),
         })
     }
 
@@ -293,8 +292,7 @@ impl<'a> Attempt<'a> {
         if parents.is_empty() && self.unversioned.len() == locked {
             return Ok(());
         }
-        let added = self.replica.change_recopy(|recopy, txn| {
-            recopy.discard_snapshot(txn);
+        let added = self.replica.restart_copy(|recopy| {
             parents.into_iter().for_each(|(parent, child)| recopy.add_beside(parent, child));
         });
         added.await.and(Err(Error::new(OUTDATED, "it must cover further tables")))

@@ -19,36 +19,28 @@ use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Environment {
     zone: SystemZone,
     /// All that the source has had in this epoch, since the relay log may be older than a removal.
     triggers: Vec<Trigger>,
     /// What the replica's user has the privilege TRIGGER on, unless that is everything.
-    #[serde(default)]
     trigger_grants: Option<Vec<String>>,
     /// The databases that a grant of it on everything leaves out.
-    #[serde(default)]
     trigger_revokes: Option<Vec<String>>,
     /// With a filter, the names in lower case of the source's views and stored functions. Through
     /// these, a statement can change a table that it does not name.
-    #[serde(default)]
     indirections: BTreeSet<String>,
-    #[serde(default)]
     pub functions: Functions,
     /// Whether the source may have logged statements about temporary tables in this epoch.
-    #[serde(default)]
     pub logs_temporary_tables: bool,
     /// The global `div_precision_increment`, once the source has been asked for it.
-    #[serde(default)]
     division_digits: Option<u8>,
     /// Whether `lower_case_table_names` is set.
-    #[serde(default)]
     pub ignores_case: bool,
     /// Whether the global `default_storage_engine` is another than InnoDB.
-    #[serde(default)]
     has_other_engine: bool,
     /// Whether MySQL's global `old_alter_table` has been on in this epoch.
-    #[serde(default)]
     has_old_alter_table: bool,
 }
 
@@ -63,33 +55,21 @@ enum SystemZone {
 }
 
 impl Environment {
-    pub async fn ask(connection: &mut Connection, has_filter: bool) -> Result<Environment> {
-        Environment::ask_with(connection, has_filter, None).await
-    }
-
-    /// The same for a source that has kept running, and so has kept its system time zone.
-    pub async fn ask_again(
-        &self,
+    /// `earlier` is an answer of a source that has kept running, and so has kept its system time zone.
+    pub async fn ask(
         connection: &mut Connection,
         has_filter: bool,
-    ) -> Result<Environment> {
-        Environment::ask_with(connection, has_filter, Some(self.zone.clone())).await
-    }
-
-    async fn ask_with(
-        connection: &mut Connection,
-        has_filter: bool,
-        zone: Option<SystemZone>,
+        earlier: Option<&Environment>,
     ) -> Result<Environment> {
         let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
                         @@global.div_precision_increment, @@global.default_storage_engine, \
                         @@global.lower_case_table_names";
         let [name, format, digits, engine, case] = connection.first_row(question).await?;
-        let zone = match zone {
-            Some(zone) => zone,
+        let zone = match earlier {
+            Some(earlier) => earlier.zone.clone(),
             None if name == "UTC" => SystemZone::Utc,
             None => {
-                let found = zone::identify(connection).await?;
+                let found = zone::identify(connection, None).await?;
                 found.map_or(SystemZone::Unknown(name), SystemZone::Known)
             }
         };

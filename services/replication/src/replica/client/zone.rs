@@ -15,12 +15,8 @@ const FAMILIAR: &str = "Europe/Berlin Europe/Paris Europe/London Europe/Amsterda
     America/Chicago America/Los_Angeles America/Toronto Asia/Shanghai Asia/Kolkata Australia/Sydney";
 
 /// An offset such as `+08:00` or a name such as `Asia/Shanghai`, if one has the source's rules.
-pub async fn identify(connection: &mut Connection) -> Result<Option<String>> {
-    identify_preferring(connection, None).await
-}
-
-/// The same, but `preferred` wins if several zones have those rules.
-pub async fn identify_preferring(
+/// `preferred` wins if several zones have those rules.
+pub async fn identify(
     connection: &mut Connection,
     preferred: Option<TimeZone>,
 ) -> Result<Option<String>> {

@@ -12,7 +12,7 @@ use crate::replica::client::options::Source;
 use crate::replica::client::{coverage, login};
 use crate::replica::store::control::Status;
 use crate::replica::store::handle::Replica;
-use crate::replica::store::state::BUCKET;
+use crate::replica::store::state::{self, BUCKET};
 use crate::{Identity, Uuid, database_error};
 use handle::db::{self, Database, Write};
 use kit::metrics::Gauge;
@@ -109,14 +109,14 @@ impl Replica {
         if self.fence_command.is_empty() || is_shared && !is_automatic {
             former.hook = Some(Ok(()));
         }
-        self.db.set(&BUCKET, KEY, crate::encode(&former)).await.map_err(database_error)?;
+        state::write(&self.db, KEY, &former).await?;
         self.task.wake();
         Ok(())
     }
 
     /// The source before the last promotion, unless it has been forgotten.
     pub async fn former_source(&self) -> Result<Option<FormerSource>> {
-        crate::replica::store::state::read(&self.db, KEY).await
+        state::read(&self.db, KEY).await
     }
 
     /// Leaves that server alone from now on.

@@ -57,16 +57,11 @@ pub struct Copier<'a> {
 type Finished = BTreeMap<TableName, u64>;
 
 impl<'a> Copier<'a> {
-    /// Connects to the source that has been configured.
-    pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
+    /// Connects to the source. The operator may have accepted what gives other results here.
+    pub async fn connect(replica: &'a Replica, accepts_uncertain: bool) -> Result<Copier<'a>> {
         let source = replica.source().await?.ok_or_else(no_source)?;
         let connection = catalog::connect(&source).await?;
-        Ok(Copier { replica, connection, source, accepts_uncertain: false })
-    }
-
-    /// Says whether the operator has accepted what may give other results here.
-    pub fn accepting(self, accepts_uncertain: bool) -> Copier<'a> {
-        Copier { accepts_uncertain, ..self }
+        Ok(Copier { replica, connection, source, accepts_uncertain })
     }
 
     /// Copies what passes the filter, and sets the replica's position to the instant of the copy.

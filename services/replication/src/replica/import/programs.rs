@@ -84,7 +84,7 @@ pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Pr
     {
         return Ok(programs);
     }
-    let zone = zone::identify(connection).await?;
+    let zone = zone::identify(connection, None).await?;
     connection.query(SETTINGS).await?;
     for program in programs.iter_mut().filter(|it| is_local(it)) {
         match (&mut program.definition, &zone) {

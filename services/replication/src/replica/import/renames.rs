@@ -89,8 +89,7 @@ pub async fn note_unchecked(
     server_id: &str,
     (file, offset): (String, u64),
 ) -> Result<()> {
-    let row = crate::encode(&Unchecked { server_id: server_id.into(), file, offset });
-    db.set(&BUCKET, UNCHECKED, row).await.map(drop).map_err(database_error)
+    state::write(db, UNCHECKED, &Unchecked { server_id: server_id.into(), file, offset }).await
 }
 
 pub async fn forget_unchecked(db: &Database) -> Result<()> {

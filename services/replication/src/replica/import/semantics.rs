@@ -287,7 +287,7 @@ async fn system_zone(connection: &mut Connection, own: &str) -> Result<String> {
     if connection.first_row("SELECT @@global.system_time_zone").await? == ["UTC"] {
         return Ok(UTC.into());
     }
-    let zone = zone::identify_preferring(connection, TimeZone::parse(own).ok()).await?;
+    let zone = zone::identify(connection, TimeZone::parse(own).ok()).await?;
     connection.query(SETTINGS).await?;
     Ok(zone.unwrap_or_default())
 }

@@ -5,13 +5,12 @@
 //! gap, so the replica does not start while their tables pass the filter.
 
 use super::target::{Target, texts};
-use crate::database_error;
 use crate::replica::client::catalog;
 use crate::replica::client::connection::Connection;
 use crate::replica::client::options::Source;
 use crate::replica::store::handle::Replica;
 use crate::replica::store::progress::Import;
-use crate::replica::store::state::{self, BUCKET};
+use crate::replica::store::state;
 use handle::db::Database;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
@@ -75,7 +74,7 @@ pub async fn note_import(
     });
     changed.await?;
     origins.extend(import.databases.iter().map(|name| (name.clone(), address.clone())));
-    db.set(&BUCKET, ORIGINS, crate::encode(&origins)).await.map_err(database_error)
+    state::write(db, ORIGINS, &origins).await
 }
 
 pub async fn note_given_up(db: &Database, import: &Import) -> Result<()> {
@@ -90,7 +89,7 @@ async fn change(
     let mut new = old.clone();
     change(&mut new);
     if new != old {
-        db.set(&BUCKET, KEY, crate::encode(&new)).await.map_err(database_error)?;
+        state::write(db, KEY, &new).await?;
     }
     Ok(new)
 }

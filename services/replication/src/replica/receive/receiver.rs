@@ -71,7 +71,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     });
     met.await?;
     let has_filter = !config.filter().is_empty();
-    let env = Environment::ask(&mut connection, has_filter).await?;
+    let env = Environment::ask(&mut connection, has_filter, None).await?;
     let may_become_unfit = coverage::logs_only_own_changes(&mut connection).await?;
     if may_become_unfit {
         check_coverage(replica, config, &mut connection).await?;
@@ -105,7 +105,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
         }
         if segment.iter().any(|it| Environment::may_change_with(&it.events)) {
             let mut second = login::connect(source, 0).await?;
-            let env = env.ask_again(&mut second, has_filter).await?;
+            let env = Environment::ask(&mut second, has_filter, Some(&env)).await?;
             second.quit().await;
             replica.report(config.receiver.run, |config| config.env.update(&env)).await?;
         }
@@ -118,8 +118,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             noted.await?;
         }
         let parts = segment.iter().map(|it| &it.events).chain(piece.iter().map(|it| &it.events));
-        let creates_temporary_table = parts.flatten().any(Environment::creates_temporary_table);
-        if creates_temporary_table {
+        if parts.flatten().any(Environment::creates_temporary_table) {
             let run = config.receiver.run;
             replica.report(run, |config| config.env.logs_temporary_tables = true).await?;
         }

@@ -86,7 +86,7 @@ pub async fn add(db: &Database, programs: Vec<MissingProgram>) -> Result<()> {
              databases out with a filter"
         )));
     }
-    write(db, &all).await
+    state::write(db, KEY, &all).await
 }
 
 /// Of several notes about one program, the last stays.
@@ -124,15 +124,11 @@ pub async fn follow(db: &Database, query: &Query, subject: &Subject) -> Result<(
             tables.filter(|it| **it == *old).for_each(|it| it.clone_from(new));
         }
     }
-    if after == before { Ok(()) } else { write(db, &after).await }
+    if after == before { Ok(()) } else { state::write(db, KEY, &after).await }
 }
 
 pub async fn forget(db: &Database) -> Result<()> {
     db.delete(&BUCKET, KEY).await.map_err(database_error)
-}
-
-async fn write(db: &Database, all: &[MissingProgram]) -> Result<()> {
-    db.set(&BUCKET, KEY, crate::encode(&all)).await.map(drop).map_err(database_error)
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ impl Import {
     }
 
     pub async fn write(&self, db: &Database) -> Result<()> {
-        db.set(&BUCKET, KEY, crate::encode(self)).await.map(drop).map_err(database_error)
+        state::write(db, KEY, self).await
     }
 }
 
@@ -53,8 +53,7 @@ impl Entry {
     }
 
     pub async fn write(db: &Database, name: &TableName, rows: Option<u64>) -> Result<()> {
-        let entry = crate::encode(&Entry { name: name.clone(), rows });
-        db.set(&BUCKET, key(name), entry).await.map(drop).map_err(database_error)
+        state::write(db, &key(name), &Entry { name: name.clone(), rows }).await
     }
 
     pub async fn delete(db: &Database, name: &TableName) -> Result<()> {

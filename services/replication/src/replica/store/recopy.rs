@@ -214,8 +214,7 @@ impl Replica {
         }
         connection.quit().await;
         let since_seconds = self.db.time().await.map_err(database_error)?.as_secs();
-        let added = self.change_recopy(|recopy, txn| {
-            recopy.discard_snapshot(txn);
+        let added = self.restart_copy(|recopy| {
             for name in names {
                 let reason = "COPY TABLE has asked for it".into();
                 recopy.add(PendingCopy { name, reason, since_seconds, may_be_dropped: false });
@@ -244,11 +243,7 @@ impl Replica {
     /// Gives up all copies, and returns their tables.
     pub async fn forget_copies(&self) -> Result<BTreeSet<TableName>> {
         let mut names = BTreeSet::new();
-        let forgotten = self.change_recopy(|recopy, txn| {
-            recopy.discard_snapshot(txn);
-            names = std::mem::take(recopy).names();
-        });
-        forgotten.await.map(|()| names)
+        self.restart_copy(|recopy| names = std::mem::take(recopy).names()).await.map(|()| names)
     }
 
     /// What the names of the databases for this cluster's copies begin with. Those of a source that
@@ -274,15 +269,14 @@ impl Replica {
         Recopy::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
     }
 
-    pub(crate) async fn change_recopy(
-        &self,
-        change: impl FnOnce(&mut Recopy, &Transaction),
-    ) -> Result<()> {
+    /// Changes the pending tables, and discards their snapshot.
+    pub(crate) async fn restart_copy(&self, change: impl FnOnce(&mut Recopy)) -> Result<()> {
         let txn = self.store.begin(Isolation::ReadCommitted);
         Applied::lock(&txn).await?;
         let old = Recopy::load(&txn).await?;
         let mut new = old.clone();
-        change(&mut new, &txn);
+        new.discard_snapshot(&txn);
+        change(&mut new);
         if new != old {
             new.write(&txn)?;
         }

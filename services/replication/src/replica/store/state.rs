@@ -150,3 +150,7 @@ pub async fn read<T: DeserializeOwned>(db: &Database, key: &str) -> Result<Optio
     let stored = db.get(&BUCKET, key).await.map_err(database_error)?;
     stored.map(|stored| crate::decode(&stored.value)).transpose()
 }
+
+pub async fn write(db: &Database, key: &str, record: &(impl Serialize + Sync)) -> Result<()> {
+    db.set(&BUCKET, key, crate::encode(record)).await.map_err(database_error)
+}

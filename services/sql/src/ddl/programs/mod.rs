@@ -1,10 +1,4 @@
 //! CREATE, ALTER and DROP of stored programs.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `routines` | procedures and functions |
-//! | `triggers` | triggers, which also follow their tables |
-//! | `events` | events and their schedules |
 
 pub mod events;
 mod routines;

@@ -82,9 +82,8 @@ pub fn reuses_name(old: &StoredTable, new: &mut StoredTable) -> bool {
 /// Whether a generated column reads a number that gets other leading zeros, which needs no copy.
 fn pads_otherwise(table: &Table, from: &Type, to: &Column) -> bool {
     let width = |ty: &Type| ty.zerofill.then_some(ty.length);
-    let mut generated = table.columns.iter().filter_map(|it| it.generated.as_ref());
     width(from) != width(&to.ty)
-        && generated.any(|it| expression::mentions(&it.expression, &to.name))
+        && expression::generated(table).any(|it| expression::mentions(it, &to.name))
 }
 
 /// Whether equal values in a column's new type give records other keys.

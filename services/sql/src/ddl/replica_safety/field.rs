@@ -5,7 +5,7 @@
 
 use crate::ddl::operation::Operation;
 use crate::restore::STAGED;
-use sql_query::schema::{ColumnDefault, Table};
+use sql_query::schema::Table;
 use sql_query::{BoundCall, expression_calls};
 use sql_types::{Context, Error, Result};
 use std::sync::Arc;
@@ -27,16 +27,11 @@ pub fn check(op: &Operation, old: &Table, new: &Table) -> Result<()> {
 }
 
 /// The expressions with such a call. Those of indexes are generated columns too.
-fn uncertain<'a>(table: &'a Table, cx: &Context) -> Vec<&'a String> {
-    let computed = table.columns.iter().filter_map(|it| match (&it.generated, &it.default) {
-        (Some(generated), _) => Some(&generated.expression),
-        (_, Some(ColumnDefault::Expression(text))) => Some(text),
-        _ => None,
-    });
-    let is_uncertain = |text: &&String| {
+fn uncertain<'a>(table: &'a Table, cx: &Context) -> Vec<&'a str> {
+    let is_uncertain = |text: &&str| {
         text.contains("field")
             && expression_calls(text, &Arc::new(table.clone()), cx)
                 .is_ok_and(|calls| calls.iter().any(BoundCall::is_uncertain_field))
     };
-    computed.chain(table.checks.iter().map(|it| &it.expression)).filter(is_uncertain).collect()
+    crate::schema::expression::of_table(table).filter(is_uncertain).collect()
 }

@@ -143,14 +143,8 @@ fn constrained_default<'a>(old: &Table, new: &'a Table) -> Option<&'a str> {
         let mut unique = new.indexes.iter().filter(|it| it.unique).flat_map(|it| &it.parts);
         let is_key = unique.any(|it| it.column == column.id)
             || new.foreign_keys.iter().any(|it| it.columns.contains(&column.id));
-        let computed = new.columns.iter().filter_map(|it| match (&it.generated, &it.default) {
-            (Some(generated), _) => Some(&generated.expression),
-            (_, Some(ColumnDefault::Expression(sql))) => Some(sql),
-            _ => None,
-        });
-        let mut expressions = computed.chain(new.checks.iter().map(|it| &it.expression));
         is_key && !column.ty.nullable
-            || expressions.any(|it| expression::mentions(it, &column.name))
+            || expression::of_table(new).any(|it| expression::mentions(it, &column.name))
     };
     let mut added = defaults::added(old, new).into_iter().map(|id| &new.columns[new.position(id)]);
     added.find(is_constrained).map(|it| it.name.as_str())

@@ -3,14 +3,6 @@
 //! A procedure's statements run as a client's would, each with its own commit in autocommit mode.
 //! Those of a function or a trigger are parts of the statement that has called it: they use its
 //! transaction and its time, and are undone if it fails.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `interpreter` | follows the instructions of a body, and finds the handlers of conditions |
-//! | `instructions` | runs one instruction |
-//! | `call` | runs CALL |
-//! | `conditions` | runs SIGNAL, RESIGNAL and GET DIAGNOSTICS |
-//! | `within` | runs functions and triggers for `sql_query` |
 
 pub mod call;
 pub mod conditions;

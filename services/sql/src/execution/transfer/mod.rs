@@ -61,7 +61,7 @@ pub async fn run(
 /// A session for the replica's copies of single tables, whose changes are logged with `origin`.
 pub async fn open_target(engine: Arc<Engine>, origin: Vec<u8>) -> Result<Box<dyn Target>> {
     let mut session = Session::for_replication(engine).await?;
-    (session.replay.copies_rows, session.replay.origin) = (true, Some(origin));
+    session.replay.origin = Some(origin);
     Ok(Box::new(Worker { process: Arc::clone(&session.process), session }))
 }
 
@@ -70,17 +70,16 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
     let replica = &*engine.replication.replica;
     let worker =
         &mut Worker { session: Session::for_replication(Arc::clone(&engine)).await?, process };
-    worker.session.replay.copies_rows = true;
     worker.session.access.limit_to(&session.access.authors());
     Ok(match transfer {
         Transfer::Check => {
-            let found = Copier::connect(replica).await?.findings(worker).await?.into_iter();
+            let found = Copier::connect(replica, false).await?.findings(worker).await?.into_iter();
             let rows = found.map(|it| row![it.kind, it.name, it.effect]);
             Listing::with("Kind,Name:text,Effect:text", rows.collect())
         }
         Transfer::Copy { accepts_uncertain } => {
             let own = engine.identity().await?;
-            let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
+            let mut copier = Copier::connect(replica, *accepts_uncertain).await?;
             let tables = copier.copy(worker, own).await?.into_iter();
             let row = |Copied { table, rows }| {
                 row![table, rows.clone().ok(), rows.err().unwrap_or_default()]
@@ -88,7 +87,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             Listing::with("Table,Rows:uint,Error:text", tables.map(row).collect())
         }
         Transfer::Compare => {
-            verdicts("Source", Copier::connect(replica).await?.compare(worker).await?)
+            verdicts("Source", Copier::connect(replica, false).await?.compare(worker).await?)
         }
         Transfer::CompareReplica(options) => {
             let mut server = Source::default();
@@ -97,7 +96,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
         }
         Transfer::Switchover { accepts_uncertain } => {
             let exclusion = replica.exclude_others().await?;
-            let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
+            let mut copier = Copier::connect(replica, *accepts_uncertain).await?;
             let uncertain = copier.hand_over(worker).await?;
             promotion::promote(session, &exclusion, Promotion::Switchover, &uncertain).await?
         }

@@ -1,14 +1,4 @@
 //! Stored programs: the statements that define them, and the language of their bodies.
-//!
-//! | module | what it reads |
-//! | --- | --- |
-//! | `code` | nothing; it has the instructions that a body becomes |
-//! | `compiler` | blocks, branches and loops |
-//! | `declarations` | DECLARE, and the uses of cursors |
-//! | `simple` | SET, RETURN and the ordinary statements |
-//! | `conditions` | CALL, SIGNAL, RESIGNAL and GET DIAGNOSTICS |
-//! | `event` | the clauses of an event |
-//! | `text` | the text of a body as it is stored |
 
 pub mod code;
 mod compiler;
