@@ -54,7 +54,7 @@ pub fn zones(table: &Arc<Table>) -> Result<Zones> {
 /// Whether a column of this row gives the zone SYSTEM to a generated column.
 pub fn has_system_zone(table: &Table, row: &[Value]) -> bool {
     let conversions = expression::generated(table).filter(|it| it.contains("convert_tz"));
-    let inputs = conversions.flat_map(|it| expression::columns(it));
+    let inputs = conversions.flat_map(expression::columns);
     inputs.filter_map(|name| row.get(table.column_named(&name)?)).any(names_system)
 }
 
