@@ -245,13 +245,14 @@ fn a_statement_about_a_database_is_logged_with_that_database() {
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_a_cluster_keeps_the_hidden_table_and_stops_at_rows_that_it_has_numbered_otherwise() {
+fn deep_a_cluster_keeps_the_hidden_table_and_copies_the_rows_that_it_may_number_otherwise() {
     let clusters = [1, 1].map(Underpin::start);
-    let (_source, mut replica) = (run_all(&clusters[0]), clusters[1].client(0));
+    let (mut source, mut replica) = (run_all(&clusters[0]), clusters[1].client(0));
     replica.follow(clusters[0].addresses[0], BY_GTID);
-    super::wait_for(&mut replica, "Last_SQL_Errno", "1032");
-    let error = &replica.status()["Last_SQL_Error"];
-    assert!(error.contains("column 'a' is 2 here, and was 1 on the source"), "{error}");
+    replica.await_total(&mut source);
+    assert!(clusters[1].copied_tables().contains(&"shop.keyless".into()));
+    let query = "SELECT * FROM shop.keyless ORDER BY id";
+    assert_eq!(replica.rows(query), source.rows(query));
     assert_eq!(replica.value("SELECT COUNT(*) FROM shop.t"), "2");
     assert_eq!(replica.value("SELECT path FROM shop.clustered"), r"a\b");
     assert_eq!(replica.value("SELECT DEFAULT(path) FROM shop.selected"), r"a\b");

@@ -89,8 +89,8 @@ pub(super) const MYSQL: &[Case] = &[
         Same("SELECT HEX(e), e + 0 FROM relabeled"),
     ),
     (
-        "CREATE TABLE garbled (s SET('é', 'a')) CHARSET latin1;\nINSERT INTO garbled VALUES ('é,a');
-        ALTER TABLE garbled CONVERT TO CHARACTER SET utf8mb4",
+        "CREATE TABLE emptied (s SET('é', 'a')) CHARSET latin1;\nINSERT INTO emptied VALUES ('é,a');
+        ALTER TABLE emptied CONVERT TO CHARACTER SET utf8mb4",
         Stop("has garbled it"),
     ),
     (
