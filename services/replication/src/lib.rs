@@ -16,11 +16,15 @@
 //! | `source` | recording changes, and serving them to replicas |
 //! | `replica` | following another server |
 //! | `changefeed` | the changes as a topic of JSON records |
-//! | `duty` | electing the node that does background work |
+//! | `elected_task` | electing the node that does background work |
+//!
+//! The steps for a new kind of binlog event are at the top of [`replica`]. A replica reaches SQL only
+//! through the traits [`replica::Session`] and [`replica::Target`], and a changefeed through
+//! [`changefeed::ReadTables`].
 
 mod binlog;
 pub mod changefeed;
-mod duty;
+mod elected_task;
 mod gtid;
 mod identity;
 pub mod replica;
@@ -31,7 +35,7 @@ pub use binlog::json_edit::JsonEdit;
 pub use binlog::query::{Query, Setting};
 pub use binlog::statement::Statement;
 pub use binlog::table::{Gaps, RowChange, row_key};
-pub use duty::Duty;
+pub use elected_task::ElectedTask;
 pub use gtid::{GtidSet, Uuid};
 pub use identity::Identity;
 

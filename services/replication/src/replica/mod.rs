@@ -18,7 +18,8 @@
 //! | `supervisor` | runs the receiver and the applier on one elected node |
 //!
 //! A new kind of binlog event is decoded in `crate::binlog`, joined to its transaction in
-//! `receive::assembler`, and turned into an action in `apply::actions`.
+//! `receive::assembler`, and turned into an action in `apply::actions`. One that this cluster logs is
+//! written in `crate::source::Recorder`.
 
 mod apply;
 mod check;
@@ -33,8 +34,7 @@ mod sql_text;
 mod store;
 mod supervisor;
 
-pub use apply::probe::Probe;
-pub use apply::session::{Changes, Claim, Session};
+pub use apply::session::{Changes, Checkpoint, Session};
 pub use check::compare::Comparison;
 pub use check::downstream::compare_with_replica;
 pub use client::documents;
@@ -43,14 +43,14 @@ pub use client::options::Source;
 pub use client::position::{Coordinates, Mark};
 pub use client::triggers::Triggers;
 pub use failover::fence::{FormerSource, FormerState};
-pub use failover::handover::Farewell;
+pub use failover::handover::Handover;
 pub use forwarding::{Answer, Upstream};
 pub use import::copy::{Copied, Copier};
-pub use import::programs::Aspects;
+pub use import::programs::ProgramParts;
 pub use import::semantics::is_compared;
 pub use import::target::{RowVisitor, Target, ViewFindings};
 pub use password::SECRETS;
-pub use preflight::Obstacle;
+pub use preflight::Finding;
 pub use receive::replay;
 pub use sql_text::dialect;
 pub use sql_text::subject::Trigger;

@@ -4,10 +4,10 @@
 //! dates depend on `time_zone` and `sql_mode`, and a row does not remember which it was written
 //! with. So settings are tried until some give its values, and the binlog carries these.
 
-use super::doubts;
+use super::expressions;
 use crate::schema::expression;
 use crate::session::Session;
-use crate::session::replication::{Analysis, Generator, Zones};
+use crate::session::binlog::{Analysis, Generator, Zones};
 use sql_query::schema::{Column, Table};
 use sql_query::{Environment, TableWriter};
 use sql_store::{Isolation, Transaction};
@@ -42,23 +42,23 @@ pub fn settings_to_log(
         return Ok(None);
     }
     let Analysis { zones, has_dates, .. } = *analysis(session, &table)?;
-    let uses_system =
-        zones == Zones::System || zones == Zones::Names && doubts::has_system_zone(&table, row);
+    let uses_system = zones == Zones::System
+        || zones == Zones::Names && expressions::has_system_zone(&table, row);
     if after.is_some() && uses_system {
         return Ok(stop);
     }
     // A row that is repeated after ALTER TABLE has not been computed again.
-    let may_differ = session.replication.copies_rows
+    let may_differ = session.replay.copies_rows
         || before == after
-        || doubts::matches_patterns(&table)
+        || expressions::matches_patterns(&table)
             && session.variables.context(0).mode.has(SqlMode::NO_BACKSLASH_ESCAPES);
     if !has_dates && !is_given && !may_differ && zones == Zones::Offsets {
         return Ok(None);
     }
     let excluded = modes_that_damage_indexes(&table, before.into_iter().chain(after).flatten());
-    Ok(match find_settings_without(session, txn, &table, (row, &columns), excluded)? {
+    Ok(match find_settings(session, txn, &table, (row, &columns), excluded)? {
         Some((zone, mode)) if zones == Zones::Names => {
-            doubts::zone_name(&zone).map(|name| (name, mode)).or(stop)
+            expressions::zone_name(&zone).map(|name| (name, mode)).or(stop)
         }
         Some(settings) => has_dates.then_some(settings),
         None => stop,
@@ -79,7 +79,7 @@ fn modes_that_damage_indexes<'a>(
 
 /// An import or a restore writes through a definition in which the stored columns are ordinary.
 fn has_given_values(session: &Session) -> bool {
-    let is_import = session.replication.copies_rows && session.overlay.is_some();
+    let is_import = session.replay.copies_rows && session.tables.overlay.is_some();
     is_import || session.variables.keeps_generated
 }
 
@@ -93,38 +93,28 @@ pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
 /// Analyzes a table's generated columns. The result is kept, because it takes binding each
 /// expression of the table.
 pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysis>> {
-    let kept = &mut session.replication.analyses;
+    let kept = &mut session.binlog.analyses;
     if let Some(found) = kept.iter().find(|it| Arc::ptr_eq(&it.table, table)) {
         return Ok(Arc::clone(found));
     }
     let (mut unlisted, mut inputs) = (Vec::new(), Vec::new());
     for (at, column) in table.columns.iter().enumerate() {
         let Some(generated) = &column.generated else { continue };
-        unlisted.extend(doubts::unlisted_call(table, column)?.map(|_| at));
+        unlisted.extend(expressions::unlisted_call(table, column)?.map(|_| at));
         let given =
             expression::inputs(table, &generated.expression).filter(|it| it.generated.is_none());
         inputs.push((at, given.map(|it| table.position(it.id)).collect()));
     }
-    let zones = if has_stored(table) { doubts::zones(table)? } else { Zones::Offsets };
+    let zones = if has_stored(table) { expressions::zones(table)? } else { Zones::Offsets };
     let (has_dates, table) = (involves_dates(table), Arc::clone(table));
     kept.truncate(TABLES_KEPT - 1);
     kept.insert(0, Arc::new(Analysis { table, unlisted, inputs, has_dates, zones }));
     Ok(Arc::clone(&kept[0]))
 }
 
-/// A time zone and a mode under which some generated columns get the values that a row has.
+/// A time zone and a mode under which some generated columns get the values that a row has. The mode
+/// has none of the `excluded` flags.
 pub fn find_settings(
-    session: &mut Session,
-    txn: &Transaction,
-    table: &Arc<Table>,
-    row: &[Value],
-    columns: &[usize],
-) -> Result<Option<(String, SqlMode)>> {
-    find_settings_without(session, txn, table, (row, columns), SqlMode(0))
-}
-
-/// The same among the modes that have none of the `excluded` flags.
-pub fn find_settings_without(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
@@ -154,7 +144,7 @@ pub fn find_settings_without(
     Ok(found)
 }
 
-/// The most doubtful date that an expression reads or makes.
+/// The least valid date that an expression reads or makes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum DatesMet {
     /// All of them exist.
@@ -177,7 +167,7 @@ pub fn dates_met(
     let writer = match generator.writers.entry(UTC.into()) {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => {
-            entry.insert(isolated_writer(session, table, &doubts::binding_context())?)
+            entry.insert(isolated_writer(session, table, &expressions::binding_context())?)
         }
     };
     let mut makes_one = false;
@@ -201,7 +191,7 @@ pub fn dates_met(
 }
 
 fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {
-    let known = &mut session.replication.generators;
+    let known = &mut session.binlog.generators;
     match known.iter().position(|it| Arc::ptr_eq(&it.table, table)) {
         Some(at) => known.remove(at),
         None => {
@@ -212,8 +202,8 @@ fn take_generator(session: &mut Session, table: &Arc<Table>) -> Generator {
 }
 
 fn keep_generator(session: &mut Session, generator: Generator) {
-    session.replication.generators.truncate(TABLES_KEPT - 1);
-    session.replication.generators.insert(0, generator);
+    session.binlog.generators.truncate(TABLES_KEPT - 1);
+    session.binlog.generators.insert(0, generator);
 }
 
 /// The position of a stored generated column of `old` that `new` has too, and a row whose value there
@@ -225,8 +215,7 @@ pub async fn stale_value(
     new: &Table,
 ) -> Result<Option<(usize, Vec<Value>)>> {
     // Any value that a source has stored may be stale, for example after one of its triggers.
-    let columns =
-        if session.replication.copies_rows { kept(old, new) } else { may_be_stale(old, new) };
+    let columns = if session.replay.copies_rows { kept(old, new) } else { may_be_stale(old, new) };
     if columns.is_empty() {
         return Ok(None);
     }
@@ -254,9 +243,8 @@ pub async fn stale_value(
 
 /// The positions in `old` of the columns that [`stale_value`] looks at for a client's statement.
 pub fn may_be_stale(old: &Table, new: &Table) -> Vec<usize> {
-    let divides = |it: &Column| it.generated.as_ref().is_some_and(|it| it.expression.contains('/'));
-    let is_at_risk =
-        depends_on_writer(old) || old.columns.iter().any(divides) || gains_nulls(old, new);
+    let divides = expression::generated(old).any(|it| it.contains('/'));
+    let is_at_risk = depends_on_writer(old) || divides || gains_nulls(old, new);
     if is_at_risk { kept(old, new) } else { Vec::new() }
 }
 
@@ -270,11 +258,9 @@ fn kept(old: &Table, new: &Table) -> Vec<usize> {
 /// Whether the stored values of a table may depend on the settings of the session that wrote them.
 fn depends_on_writer(table: &Table) -> bool {
     let is_padded = |it: &Column| it.ty.kind == Kind::Char && it.ty.is_text();
-    let mut expressions =
-        table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
     involves_dates(table)
-        || doubts::matches_patterns(table)
-        || expressions.any(|it| expression::inputs(table, it).any(is_padded))
+        || expressions::matches_patterns(table)
+        || expression::generated(table).any(|it| expression::inputs(table, it).any(is_padded))
 }
 
 /// Whether a generated column becomes nullable in a table with stored ones. Those may have values
@@ -298,9 +284,8 @@ fn stored_columns(table: &Table) -> Vec<usize> {
 /// Whether a generated column may read or make a date.
 pub fn involves_dates(table: &Table) -> bool {
     let mut dates = table.columns.iter().filter(|column| column.ty.is_temporal());
-    let expressions =
-        || table.columns.iter().filter_map(|it| Some(&it.generated.as_ref()?.expression));
-    expressions().any(|sql| has_date_word(sql))
+    let expressions = || expression::generated(table);
+    expressions().any(has_date_word)
         || dates.any(|date| {
             date.generated.is_some() || expressions().any(|it| expression::mentions(it, &date.name))
         })

@@ -3,7 +3,7 @@
 pub mod assertion;
 pub mod cascades;
 pub mod comments;
-pub mod doubts;
+pub mod expressions;
 pub mod followers;
 pub mod generated;
 pub mod known;
@@ -11,17 +11,18 @@ pub mod repeatable;
 pub mod statements;
 pub mod virtual_dates;
 
+pub use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
+
 use crate::access;
 use crate::session::Session;
 use crate::syntax::cursor::{Cursor, bare_word};
 use crate::text::quote_name;
 use bytes::Bytes;
 use replication::Query;
-use replication::replica::Replica;
 use replication::source::{Audience, Dump, DumpSettings, Recorder, RowSettings};
 use sql_query::schema::Table;
 use sql_query::syntax::{Token, byte_range, tokenize};
-use sql_store::{Isolation, Transaction};
+use sql_store::Transaction;
 use sql_types::{Collation, Context, Result, SqlMode, Value};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -29,7 +30,8 @@ use std::time::Duration;
 
 /// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
 pub fn records_rows(session: &Session) -> bool {
-    session.variables.logs_changes && (session.overlay.is_none() || session.replication.fills_table)
+    session.variables.logs_changes
+        && (session.tables.overlay.is_none() || session.tables.is_filling)
 }
 
 pub fn row_changed(
@@ -43,7 +45,7 @@ pub fn row_changed(
     }
     let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
     session.engine.statistics.rows_changed[kind].fetch_add(1, Relaxed);
-    if session.replication.statement.is_some() {
+    if session.binlog.statement.is_some() {
         return for_changefeeds(session, txn, table, change);
     }
     let settings = RowSettings {
@@ -51,7 +53,7 @@ pub fn row_changed(
         generated_under: generated::settings_to_log(session, txn, table, change)?,
         audience: Audience::All,
     };
-    session.replication.recorder.row_changed(txn, table, change, settings)?;
+    session.binlog.recorder.row_changed(txn, table, change, settings)?;
     change.1.map_or(Ok(()), |row| assertion::record(session, txn, table, row))
 }
 
@@ -64,7 +66,7 @@ pub fn for_changefeeds(
 ) -> Result<()> {
     let audience = Audience::Changefeeds;
     let settings = RowSettings { foreign_key_checks: true, generated_under: None, audience };
-    session.replication.recorder.row_changed(txn, table, change, settings)
+    session.binlog.recorder.row_changed(txn, table, change, settings)
 }
 
 /// The replica's system may be in another zone than `SYSTEM` is here.
@@ -79,11 +81,11 @@ pub async fn definition(
     txn: &Transaction,
     (database, text): (Option<String>, &[u8]),
 ) -> Result<()> {
-    claim(session, txn).await?;
+    session.replay.store_checkpoint(txn).await?;
     if !session.variables.logs_changes {
         return Ok(());
     }
-    if let Some(origin) = &session.replication.origin {
+    if let Some(origin) = &session.replay.origin {
         Recorder::origin(txn, origin)?;
     }
     let text = hide_extensions(&comments::settle(text, cx.mode)?, cx.mode)?;
@@ -184,22 +186,6 @@ pub fn with_definer(text: &[u8], mode: SqlMode, definer: &access::Definer) -> Re
     Ok([&text[..start], clause.as_bytes(), &text[end..]].concat())
 }
 
-/// In the applier's session, moves its position past the running statement.
-pub async fn claim(session: &Session, txn: &Transaction) -> Result<()> {
-    match &session.replication.claim {
-        Some((claim, false)) => claim.store(txn).await,
-        _ => Ok(()),
-    }
-}
-
-/// Call this when the transaction of [`claim`] has committed and the statement goes on. An index
-/// build does that, because it is finished by another node if this one dies.
-pub fn note_claimed(session: &mut Session) {
-    if let Some((_, is_stored)) = &mut session.replication.claim {
-        *is_stored = true;
-    }
-}
-
 pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
     session.access.require_on_server(&access::REPLICATE)?;
     session.transactions.rollback().await;
@@ -211,10 +197,10 @@ pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<
     let heartbeat = nanos.filter(|it| *it > 0).map(|it| Duration::from_nanos(it.max(1_000_000)));
     let checksum = variable("binlog_checksum").and_then(Value::as_str).map(String::from);
     // MariaDB stops at any assertion, since it lacks the function.
-    let runs_assertions = session.replication.feeds_mysql || is_mariadb(session);
+    let runs_assertions = matches!(&session.binlog.client_program[..], b"mysqld" | b"mysqlbinlog")
+        || is_mariadb(session);
     let identity = session.engine.identity().await?;
-    let txn = session.engine.store.begin(Isolation::RepeatableRead);
-    let executed = Replica::executed(&txn, &identity).await?.gtids;
+    let executed = session.engine.executed().await?.gtids;
     let settings = DumpSettings { heartbeat, checksum, runs_assertions, executed };
     session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine.store, identity, (command, payload), settings).await

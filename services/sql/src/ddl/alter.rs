@@ -9,15 +9,15 @@
 //! | copy | everything else |
 //!
 //! A copy, and a check of all rows, is a [`rebuild`] during which writes go on. In the few cases
-//! that [`obstacle`] names, the statement keeps its lock instead, and uses [`copy`].
+//! that [`reason_to_lock`] names, the statement keeps its lock instead, and uses [`copy`].
 
 use super::operation::Operation;
+use super::replica_safety::{self, changefeeds};
 use super::switch::{self, Findings};
 use super::{
-    build, changefeeds, conversion, copy, create, dates, defaults, field, instants, numbering,
-    operation, partitions, portable, rebuild, references,
+    build, conversion, copy, create, numbering, operation, partitions, rebuild, references,
 };
-use crate::binlog::{followers, generated};
+use crate::binlog::generated;
 use crate::catalog::stored::{Alteration, Key, Record, RowWork};
 use crate::catalog::{Catalog, Object, StoredTable, StoredView};
 use crate::schema::draft::check_name;
@@ -28,7 +28,7 @@ use crate::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
 use sql_store::{Direction, View};
-use sql_types::{Collation, Error, Kind, Result, TimeZone, Type};
+use sql_types::{Collation, Error, Kind, Result, Type};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> R
     }
     if is_copied || is_forced || may_be_stale || unchecked.is_some() {
         let has_rows = has_rows(op, &old.table).await?;
-        match obstacle(&old.table, &alteration.new, unchecked.as_ref()) {
+        match reason_to_lock(&old.table, &alteration.new, unchecked.as_ref()) {
             None if has_rows && !requires(changes, Requirement::Lock) => {
                 let rows = match () {
                     () if is_copied => RowWork::Convert,
@@ -191,7 +191,7 @@ async fn define(
         matches!(change, Change::Rename(_) | Change::RenameColumn(..) | Change::ReplaceColumn(..))
     });
     let mut parents = BTreeSet::new();
-    if !op.session.temporary.contains_key(name) {
+    if !op.session.tables.is_temporary(name) {
         op.session.locks.check_write(name)?;
         parents = create::parents(op, name, changes)?;
         op.lock(|catalog| locked_tables(catalog, name, may_rename.then_some(&new_name), &parents))
@@ -203,37 +203,7 @@ async fn define(
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
     conversion::check_added_zeros(op, &old.table, table).await?;
-    field::check(op, &old.table, table)?;
-    portable::check(op, &old.table, table, changes)?;
-    portable::check_rows(op, &old.table, table).await?;
-    let mut has_instants =
-        !instants::at_risk(&op.cx.zone.to_string(), &old.table, table).is_empty();
-    if has_instants && !instants::needs_zone(&old.table, table, changes) {
-        (op.cx.zone, has_instants) = (TimeZone::default(), false);
-    }
-    if switch::may_repeat(op, table) {
-        followers::protect(op.session, || {
-            if !breaks_cascades(&op.session.catalog, &old.table, table, changes) {
-                return Ok(());
-            }
-            Err(Error::unsupported(
-                "renaming and copying the parent of a cascading foreign key at once, after which a \
-                 MySQL replica would run no cascades; use RENAME TABLE for the new name",
-            ))
-        })?;
-        let is_retyped = |it: &Column| conversion::retyped_input(&old.table, table, it).is_some();
-        let may_lose_dates = dates::needs_own_mode(table)
-            && !dates::at_risk(op.cx.mode, &old.table, table).is_empty();
-        new.unlogged_defaults = defaults::added(&old.table, table);
-        new.repeats_rows = !new.unlogged_defaults.is_empty()
-            || numbering::may_differ(op, &old.table, table)
-            || conversion::is_uncertain(&old.table, table)
-            || table.columns.iter().any(is_retyped)
-            || (has_instants || may_lose_dates)
-                && instants::may_convert(&old.table, table, changes)
-            || generated::gains_nulls(&old.table, table) && copies(&old.table, table, changes)
-            || portable::has_uncertain_default(op, &old.table, table, changes)?;
-    }
+    replica_safety::prepare(op, &old.table, &mut new, changes).await?;
     if !op.session.catalog.objects.contains_key(&new_name) {
         references::check_as_parent(&op.session.catalog, (&new_name, &new), strict)?;
     }
@@ -250,9 +220,9 @@ fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Res
             new_name = op.session.resolve(to)?;
         }
     }
-    if op.session.temporary.contains_key(name) {
+    if op.session.tables.is_temporary(name) {
         op.session.access.require_in_database(&access::TEMPORARY, &new_name)?;
-        if new_name != *name && op.session.temporary.contains_key(&new_name) {
+        if new_name != *name && op.session.tables.is_temporary(&new_name) {
             return Err(Error::table_exists(&new_name.name));
         }
         return Ok(new_name);
@@ -281,7 +251,11 @@ pub(super) fn locked_tables(
 }
 
 /// Why writes must wait while the rows are copied or checked, if they must.
-fn obstacle(old: &Table, new: &StoredTable, unchecked: Option<&Table>) -> Option<&'static str> {
+fn reason_to_lock(
+    old: &Table,
+    new: &StoredTable,
+    unchecked: Option<&Table>,
+) -> Option<&'static str> {
     Some(match () {
         () if old.temporary => "the table is temporary",
         () if unchecked.is_some_and(|it| !it.foreign_keys.is_empty()) => {
@@ -308,7 +282,7 @@ async fn copy_locked(
     Arc::make_mut(new).id = id;
     op.session.engine.scratch.mark(&op.session.store, id).await?;
     // The session removes the copy after the statement, unless its mark is taken off by then.
-    op.session.discarded.push(id);
+    op.session.tables.discard(id);
     numbering::begin(op, old, new, changes).await?;
     copy::rows(op, (old, new), findings).await
 }

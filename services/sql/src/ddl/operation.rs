@@ -128,7 +128,7 @@ impl<'a> Operation<'a> {
         self.publish_as(edit, self.session.database.clone(), text).await
     }
 
-    /// The same for a statement about a database, by whose name a replica's filters judge it.
+    /// The same for a statement about a database, whose name a replica's filters look at.
     pub async fn publish_database(&mut self, edit: Edit, name: &str) -> Result<()> {
         self.session.locks.fence(edit.transaction());
         self.publish_as(edit, Some(name.to_owned()), self.text).await
@@ -172,9 +172,8 @@ pub async fn amend(
     table: &Table,
     change: impl FnOnce(&mut StoredTable),
 ) -> Result<()> {
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
-    let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
-    let found = edit.catalog().table(&table.name).filter(|it| it.table.id == table.id);
+    let mut edit = session.edit_catalog().await?;
+    let found = edit.catalog().entry_of(table);
     let Some(mut stored) = found.map(|it| StoredTable::clone(it)) else { return Ok(()) };
     change(&mut stored);
     edit.put_table(stored)?;

@@ -8,7 +8,7 @@
 //!
 //! After any failure it begins again, so no step stores its progress. A snapshot does not cover
 //! definitions. So it also begins again if the relay log has a schema change of one of the tables
-//! between the snapshot and the reading of that table.
+//! between the snapshot and the reading of that table, or if one waits for that reading.
 
 use super::actions::Reader;
 use super::applier::Applier;
@@ -21,7 +21,7 @@ use crate::replica::client::catalog::{self, Object, SETTINGS, path, quote};
 use crate::replica::client::connection::Connection;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::position::{Mark, place};
-use crate::replica::client::snapshot;
+use crate::replica::client::{columns, snapshot};
 use crate::replica::import::copy::copy_rows;
 use crate::replica::import::plan::Item;
 use crate::replica::import::programs::{self, Program, Server};
@@ -34,17 +34,20 @@ use crate::replica::store::recopy::{Recopy, deferred_range, warn_of_virtual_colu
 use crate::replica::store::relay::{Gtid, Relayed};
 use crate::replica::store::state::{Applied, Config};
 use crate::source::Origin;
+use futures_util::future::select;
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Direction, Isolation, Transaction, View};
 use sql_types::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How often it looks for tables that another node has added.
 const IDLE_POLL: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);
+const BLOCKED_POLL: Duration = Duration::from_millis(250);
 /// The deferred events of one transaction. The applier takes a quarter of this in turn.
 const REPLAY_BYTES: usize = 1 << 20;
 /// The code of an error after which it takes a new snapshot.
@@ -78,7 +81,7 @@ pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession)
             continue;
         }
         // This lets an applier go on that waits for an earlier attempt.
-        replica.change_recopy(|recopy, txn| recopy.discard_snapshot(txn)).await?;
+        replica.restart_copy(|_| ()).await?;
         let mut session = open_session().await?;
         let begun = Attempt::begin(replica, config, &mut *session, unversioned);
         let mut attempt = Box::pin(begun).await?;
@@ -89,7 +92,7 @@ pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession)
             continue;
         };
         drop(attempt);
-        replica.change_recopy(|recopy, txn| recopy.discard_snapshot(txn)).await?;
+        replica.restart_copy(|_| ()).await?;
         if error.code != OUTDATED {
             return Err(error);
         }
@@ -136,7 +139,6 @@ impl<'a> Attempt<'a> {
         let id = replica.db.random();
         let mark = begin_snapshot(replica, &mut connection, id).await.map_err(explain)?;
         let prefix = format!("{}{id:x}_", replica.copy_prefix().await?);
-        let pending = Recopy::default();
         Ok(Attempt {
             replica,
             config,
@@ -147,7 +149,7 @@ impl<'a> Attempt<'a> {
             id,
             mark,
             prefix,
-            pending,
+            pending: Recopy::default(),
         })
     }
 
@@ -234,7 +236,11 @@ impl<'a> Attempt<'a> {
         let (is_view, has_snapshots) =
             (!text.starts_with("CREATE TABLE"), text.contains("\n) ENGINE=InnoDB"));
         let mut item = Item::new(Object { name: name.clone(), is_view, has_snapshots });
-        item.read(&mut self.connection, text).await?;
+        let own = match texts(&mut *self.target, &columns::query(name)).await {
+            Err(error) if may_retry(&error) => return Err(error),
+            own => own.unwrap_or_default(),
+        };
+        item.read(&mut self.connection, text, &columns::read(&own)).await?;
         if !is_view {
             item.definition = without_unknown_indexes(&mut *self.target, name, &item.definition);
             item.inspect(&self.connection, &mut *self.target)?;
@@ -286,8 +292,7 @@ impl<'a> Attempt<'a> {
         if parents.is_empty() && self.unversioned.len() == locked {
             return Ok(());
         }
-        let added = self.replica.change_recopy(|recopy, txn| {
-            recopy.discard_snapshot(txn);
+        let added = self.replica.restart_copy(|recopy| {
             parents.into_iter().for_each(|(parent, child)| recopy.add_beside(parent, child));
         });
         added.await.and(Err(Error::new(OUTDATED, "it must cover further tables")))
@@ -319,8 +324,24 @@ impl<'a> Attempt<'a> {
     async fn fill(&mut self, table: &Item, copy: &TableName) -> Result<u64> {
         let name = &table.object.name;
         self.locker.take_if(|_| table.object.has_snapshots);
-        let count = copy_rows(&mut self.connection, table, copy, &mut *self.target).await;
-        self.check_unchanged(&[name.clone()].into()).await?;
+        let mut probe = catalog::connect(&self.config.source).await?;
+        let touch = format!("SELECT 1 FROM {} LIMIT 0", path(name));
+        let count = async {
+            if !table.object.has_snapshots {
+                return copy_rows(&mut self.connection, table, copy, &mut *self.target).await;
+            }
+            self.connection.query(&touch).await?;
+            let rows = pin!(copy_rows(&mut self.connection, table, copy, &mut *self.target));
+            select(rows, pin!(fail_if_blocked(self.replica, &mut probe, &touch)))
+                .await
+                .factor_first()
+                .0
+        };
+        let count = count.await;
+        probe.quit().await;
+        if count.as_ref().err().is_none_or(|error| error.code != OUTDATED) {
+            self.check_unchanged(&[name.clone()].into()).await?;
+        }
         let count = count?;
         self.connection.query(snapshot::RELEASE_TABLES).await?;
         self.lock().await?.0.rollback().await;
@@ -370,8 +391,8 @@ impl<'a> Attempt<'a> {
         copies: &BTreeMap<TableName, TableName>,
         shown: &[Program],
     ) -> Result<()> {
-        let facts = self.replica.config().await?.unwrap_or_default().facts;
-        let hidden = copies.keys().filter(|name| !facts.triggers().are_shown(name));
+        let env = self.replica.config().await?.unwrap_or_default().env;
+        let hidden = copies.keys().filter(|name| !env.triggers().are_shown(name));
         let filter = Filter { tables: hidden.cloned().collect(), ..Filter::default() };
         if filter.is_empty() {
             return Ok(());
@@ -454,6 +475,21 @@ impl<'a> Attempt<'a> {
             txn.commit().await.map_err(store_error)?;
         }
         Ok(())
+    }
+}
+
+/// A schema change waits for the copy's metadata lock, and all users of the table queue behind it.
+/// `query` is such a user. This never returns a number.
+async fn fail_if_blocked(replica: &Replica, probe: &mut Connection, query: &str) -> Result<u64> {
+    probe.query("SET lock_wait_timeout = 1, autocommit = 0").await?;
+    loop {
+        replica.db.sleep(BLOCKED_POLL).await;
+        match probe.query(query).await {
+            Err(error) if error.code == 1205 => {
+                return Err(Error::new(OUTDATED, "a statement there is waiting for the table"));
+            }
+            result => result.and(probe.query("ROLLBACK").await)?,
+        };
     }
 }
 

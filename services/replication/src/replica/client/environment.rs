@@ -19,36 +19,28 @@ use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
+#[serde(default)]
+pub struct Environment {
     zone: SystemZone,
     /// All that the source has had in this epoch, since the relay log may be older than a removal.
     triggers: Vec<Trigger>,
     /// What the replica's user has the privilege TRIGGER on, unless that is everything.
-    #[serde(default)]
     trigger_grants: Option<Vec<String>>,
     /// The databases that a grant of it on everything leaves out.
-    #[serde(default)]
     trigger_revokes: Option<Vec<String>>,
     /// With a filter, the names in lower case of the source's views and stored functions. Through
     /// these, a statement can change a table that it does not name.
-    #[serde(default)]
     indirections: BTreeSet<String>,
-    #[serde(default)]
     pub functions: Functions,
     /// Whether the source may have logged statements about temporary tables in this epoch.
-    #[serde(default)]
     pub logs_temporary_tables: bool,
     /// The global `div_precision_increment`, once the source has been asked for it.
-    #[serde(default)]
     division_digits: Option<u8>,
     /// Whether `lower_case_table_names` is set.
-    #[serde(default)]
     pub ignores_case: bool,
     /// Whether the global `default_storage_engine` is another than InnoDB.
-    #[serde(default)]
     has_other_engine: bool,
     /// Whether MySQL's global `old_alter_table` has been on in this epoch.
-    #[serde(default)]
     has_old_alter_table: bool,
 }
 
@@ -62,30 +54,22 @@ enum SystemZone {
     Unknown(String),
 }
 
-impl Facts {
-    pub async fn ask(connection: &mut Connection, has_filter: bool) -> Result<Facts> {
-        Facts::ask_with(connection, has_filter, None).await
-    }
-
-    /// The same for a source that has kept running, and so has kept its system time zone.
-    pub async fn ask_again(&self, connection: &mut Connection, has_filter: bool) -> Result<Facts> {
-        Facts::ask_with(connection, has_filter, Some(self.zone.clone())).await
-    }
-
-    async fn ask_with(
+impl Environment {
+    /// `earlier` is an answer of a source that has kept running, and so has kept its system time zone.
+    pub async fn ask(
         connection: &mut Connection,
         has_filter: bool,
-        zone: Option<SystemZone>,
-    ) -> Result<Facts> {
+        earlier: Option<&Environment>,
+    ) -> Result<Environment> {
         let question = "SELECT @@global.system_time_zone, @@global.binlog_format, \
                         @@global.div_precision_increment, @@global.default_storage_engine, \
                         @@global.lower_case_table_names";
         let [name, format, digits, engine, case] = connection.first_row(question).await?;
-        let zone = match zone {
-            Some(zone) => zone,
+        let zone = match earlier {
+            Some(earlier) => earlier.zone.clone(),
             None if name == "UTC" => SystemZone::Utc,
             None => {
-                let found = zone::identify(connection).await?;
+                let found = zone::identify(connection, None).await?;
                 found.map_or(SystemZone::Unknown(name), SystemZone::Known)
             }
         };
@@ -105,7 +89,7 @@ impl Facts {
                 indirections.extend(names.iter().map(|name| name.to_lowercase()));
             }
         }
-        Ok(Facts {
+        Ok(Environment {
             zone,
             triggers: triggers::list(connection).await?,
             trigger_grants,
@@ -130,7 +114,7 @@ impl Facts {
         !matches!(self.zone, SystemZone::Unknown(_))
     }
 
-    /// Whether [`Facts::note`] may learn something from a definition.
+    /// Whether [`Environment::note`] may learn something from a definition.
     pub fn is_about(subject: &Subject, has_filter: bool) -> bool {
         match subject {
             Subject::Program(program) => program.verb == "CREATE",
@@ -270,7 +254,7 @@ impl Facts {
         query.settings.extend(self.has_old_alter_table.then_some(Setting::OldAlterTable));
     }
 
-    pub fn update(&mut self, newer: &Facts) {
+    pub fn update(&mut self, newer: &Environment) {
         self.division_digits = newer.division_digits;
         self.ignores_case = newer.ignores_case;
         self.has_other_engine = newer.has_other_engine;

@@ -12,7 +12,7 @@ use crate::replica::client::options::Source;
 use crate::replica::client::{coverage, login};
 use crate::replica::store::control::Status;
 use crate::replica::store::handle::Replica;
-use crate::replica::store::state::BUCKET;
+use crate::replica::store::state::{self, BUCKET};
 use crate::{Identity, Uuid, database_error};
 use handle::db::{self, Database, Write};
 use kit::metrics::Gauge;
@@ -109,14 +109,14 @@ impl Replica {
         if self.fence_command.is_empty() || is_shared && !is_automatic {
             former.hook = Some(Ok(()));
         }
-        self.db.set(&BUCKET, KEY, crate::encode(&former)).await.map_err(database_error)?;
-        self.duty.wake();
+        state::write(&self.db, KEY, &former).await?;
+        self.task.wake();
         Ok(())
     }
 
     /// The source before the last promotion, unless it has been forgotten.
     pub async fn former_source(&self) -> Result<Option<FormerSource>> {
-        crate::replica::store::state::read(&self.db, KEY).await
+        state::read(&self.db, KEY).await
     }
 
     /// Leaves that server alone from now on.
@@ -144,7 +144,7 @@ pub async fn await_hook(replica: &Replica) -> Result<()> {
 pub async fn watch(replica: &Replica, open_session: &OpenSession, gauges: &Gauges) {
     let commands = async {
         loop {
-            // A failure here is one of this cluster, and the next round begins anew.
+            // A failure here is one of this cluster, and the next round begins again.
             let _ = hook_round(replica, open_session).await;
             replica.db.sleep(POLL).await;
         }
@@ -156,7 +156,7 @@ async fn visits(replica: &Replica, open_session: &OpenSession, gauges: &Gauges) 
     let _cleared = crate::ClearOnDrop([&gauges.writable, &gauges.transactions]);
     let mut session = None;
     loop {
-        // A failure here is one of this cluster, and the next round begins anew.
+        // A failure here is one of this cluster, and the next round begins again.
         if let Ok(former) = round(replica, open_session, &mut session).await {
             let is_writable = former.as_ref().is_some_and(|it| it.state == FormerState::Writable);
             gauges.writable.set(is_writable.into());

@@ -16,9 +16,9 @@ use crate::replica::client::filter::Filter;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Mark;
 use crate::replica::client::{columns, snapshot};
+use crate::replica::store::barrier::{Barrier, REPLICA_BROKEN};
 use crate::replica::store::control::{Roles, no_source, stopped};
 use crate::replica::store::handle::Replica;
-use crate::replica::store::hold::{Hold, REPLICA_BROKEN};
 use crate::replica::store::missing;
 use crate::replica::store::progress::{Entry, Import};
 use crate::replica::store::state::Config;
@@ -57,16 +57,11 @@ pub struct Copier<'a> {
 type Finished = BTreeMap<TableName, u64>;
 
 impl<'a> Copier<'a> {
-    /// Connects to the source that has been configured.
-    pub async fn connect(replica: &'a Replica) -> Result<Copier<'a>> {
+    /// Connects to the source. The operator may have accepted what gives other results here.
+    pub async fn connect(replica: &'a Replica, accepts_uncertain: bool) -> Result<Copier<'a>> {
         let source = replica.source().await?.ok_or_else(no_source)?;
         let connection = catalog::connect(&source).await?;
-        Ok(Copier { replica, connection, source, accepts_uncertain: false })
-    }
-
-    /// Says whether the operator has accepted what may give other results here.
-    pub fn accepting(self, accepts_uncertain: bool) -> Copier<'a> {
-        Copier { accepts_uncertain, ..self }
+        Ok(Copier { replica, connection, source, accepts_uncertain })
     }
 
     /// Copies what passes the filter, and sets the replica's position to the instant of the copy.
@@ -194,8 +189,8 @@ impl<'a> Copier<'a> {
                 return Err(within(name, Error::new(1007, "the database exists here already")));
             }
             if !self.accepts_uncertain {
-                let doubts = semantics::of_plan(&mut self.connection, target, &plan).await?;
-                semantics::refuse(&doubts, semantics::Step::Copy)?;
+                let caveats = semantics::of_plan(&mut self.connection, target, &plan).await?;
+                semantics::refuse(&caveats, semantics::Step::Copy)?;
             }
             import.databases.extend(plan.databases.iter().map(|it| it.0.clone()));
             import
@@ -271,10 +266,10 @@ impl<'a> Copier<'a> {
         let narrow = |it: Config| Config { import_filter: Some(filter.clone()), ..it };
         replica.update(|config| Ok(config.map(narrow))).await?;
         replica.start(Roles::BOTH).await?;
-        let held = Hold::at_snapshot(replica, &mut self.connection, must_lock).await;
+        let reached = Barrier::at_snapshot(replica, &mut self.connection, must_lock).await;
         replica.stop(Roles::BOTH).await?;
-        let (hold, mark) = held?;
-        hold.release(replica).await.map(|()| mark)
+        let (barrier, mark) = reached?;
+        barrier.release(replica).await.map(|()| mark)
     }
 
     async fn continue_from(&mut self, mark: Option<Mark>, own: Identity) -> Result<()> {

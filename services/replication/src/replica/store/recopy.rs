@@ -200,8 +200,8 @@ impl Replica {
     /// `COPY TABLE`: has tables copied again as soon as the replica runs.
     pub async fn copy_again(&self, names: Vec<TableName>) -> Result<()> {
         let config = self.config().await?.ok_or_else(no_source)?;
-        if let Some(obstacle) = self.obstacle_to_copying(&config) {
-            return Err(Error::new(1872, format!("No table can be copied: {obstacle}")));
+        if let Some(reason) = self.why_not_copyable(&config) {
+            return Err(Error::new(1872, format!("No table can be copied: {reason}")));
         }
         let mut connection = catalog::connect(&config.source).await?;
         for name in &names {
@@ -214,8 +214,7 @@ impl Replica {
         }
         connection.quit().await;
         let since_seconds = self.db.time().await.map_err(database_error)?.as_secs();
-        let added = self.change_recopy(|recopy, txn| {
-            recopy.discard_snapshot(txn);
+        let added = self.restart_copy(|recopy| {
             for name in names {
                 let reason = "COPY TABLE has asked for it".into();
                 recopy.add(PendingCopy { name, reason, since_seconds, may_be_dropped: false });
@@ -244,11 +243,7 @@ impl Replica {
     /// Gives up all copies, and returns their tables.
     pub async fn forget_copies(&self) -> Result<BTreeSet<TableName>> {
         let mut names = BTreeSet::new();
-        let forgotten = self.change_recopy(|recopy, txn| {
-            recopy.discard_snapshot(txn);
-            names = std::mem::take(recopy).names();
-        });
-        forgotten.await.map(|()| names)
+        self.restart_copy(|recopy| names = std::mem::take(recopy).names()).await.map(|()| names)
     }
 
     /// What the names of the databases for this cluster's copies begin with. Those of a source that
@@ -258,7 +253,7 @@ impl Replica {
     }
 
     /// Why the applier must stop where it would have a table copied.
-    pub(crate) fn obstacle_to_copying(&self, config: &Config) -> Option<&'static str> {
+    pub(crate) fn why_not_copyable(&self, config: &Config) -> Option<&'static str> {
         if config.source.host.is_empty() {
             Some("there is no source")
         } else if config.import_filter.is_some() {
@@ -274,15 +269,14 @@ impl Replica {
         Recopy::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
     }
 
-    pub(crate) async fn change_recopy(
-        &self,
-        change: impl FnOnce(&mut Recopy, &Transaction),
-    ) -> Result<()> {
+    /// Changes the pending tables, and discards their snapshot.
+    pub(crate) async fn restart_copy(&self, change: impl FnOnce(&mut Recopy)) -> Result<()> {
         let txn = self.store.begin(Isolation::ReadCommitted);
         Applied::lock(&txn).await?;
         let old = Recopy::load(&txn).await?;
         let mut new = old.clone();
-        change(&mut new, &txn);
+        new.discard_snapshot(&txn);
+        change(&mut new);
         if new != old {
             new.write(&txn)?;
         }

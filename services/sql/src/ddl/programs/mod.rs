@@ -1,10 +1,4 @@
 //! CREATE, ALTER and DROP of stored programs.
-//!
-//! | module | what it does |
-//! | --- | --- |
-//! | `routines` | procedures and functions |
-//! | `triggers` | triggers, which also follow their tables |
-//! | `events` | events and their schedules |
 
 pub mod events;
 mod routines;
@@ -59,7 +53,7 @@ fn remove(edit: &mut Edit, program: &StoredProgram) -> Result<()> {
 }
 
 fn is_replicated(op: &Operation) -> bool {
-    op.session.replication.origin.is_some()
+    op.session.replay.is_replicated()
 }
 
 /// A new program with the settings of the session.
@@ -72,7 +66,7 @@ fn define(
     if name.name.is_empty() || name.name.ends_with(' ') {
         return Err(Error::new(1458, format!("Incorrect routine name '{}'", name.name)));
     }
-    super::replayable::check_name(op, edit.catalog(), change, &name)?;
+    super::replica_safety::replayable::check_name(op, edit.catalog(), change, &name)?;
     Ok(StoredProgram {
         database_collation: database_collation(op, edit, &name)?,
         name,
@@ -92,7 +86,7 @@ fn define(
 /// The default collation of a new program's variables.
 fn database_collation(op: &Operation, edit: &Edit, name: &TableName) -> Result<Collation> {
     let current = edit.catalog().collation_of(&name.database)?;
-    Ok(op.session.replication.database_collation.unwrap_or(current))
+    Ok(op.session.replay.database_collation.unwrap_or(current))
 }
 
 /// Only an administrator may name another user.

@@ -2,18 +2,18 @@
 //!
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
-mod aspects;
-mod rehearsal;
+mod dry_run;
+mod parts;
 mod views;
 
 use super::Request;
-use crate::binlog::doubts;
+use crate::binlog::expressions;
 use crate::engine::Engine;
 use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
 use crate::session::{Session, importing};
-use crate::statements::promotion::{self, Manner};
+use crate::statements::replication::promotion::{self, Promotion};
 use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::Transfer;
@@ -21,7 +21,7 @@ use crate::syntax::{self, Statement};
 use crate::{access, ddl, execution};
 use futures_util::future::BoxFuture;
 use replication::replica::{
-    Aspects, Comparison, Copied, Copier, RowVisitor, Source, Target, ViewFindings,
+    Comparison, Copied, Copier, ProgramParts, RowVisitor, Source, Target, ViewFindings,
     compare_with_replica,
 };
 use replication::source::Recorder;
@@ -61,7 +61,7 @@ pub async fn run(
 /// A session for the replica's copies of single tables, whose changes are logged with `origin`.
 pub async fn open_target(engine: Arc<Engine>, origin: Vec<u8>) -> Result<Box<dyn Target>> {
     let mut session = Session::for_replication(engine).await?;
-    (session.replication.copies_rows, session.replication.origin) = (true, Some(origin));
+    session.replay.origin = Some(origin);
     Ok(Box::new(Worker { process: Arc::clone(&session.process), session }))
 }
 
@@ -70,17 +70,16 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
     let replica = &*engine.replication.replica;
     let worker =
         &mut Worker { session: Session::for_replication(Arc::clone(&engine)).await?, process };
-    worker.session.replication.copies_rows = true;
     worker.session.access.limit_to(&session.access.authors());
     Ok(match transfer {
         Transfer::Check => {
-            let found = Copier::connect(replica).await?.obstacles(worker).await?.into_iter();
+            let found = Copier::connect(replica, false).await?.findings(worker).await?.into_iter();
             let rows = found.map(|it| row![it.kind, it.name, it.effect]);
             Listing::with("Kind,Name:text,Effect:text", rows.collect())
         }
         Transfer::Copy { accepts_uncertain } => {
             let own = engine.identity().await?;
-            let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
+            let mut copier = Copier::connect(replica, *accepts_uncertain).await?;
             let tables = copier.copy(worker, own).await?.into_iter();
             let row = |Copied { table, rows }| {
                 row![table, rows.clone().ok(), rows.err().unwrap_or_default()]
@@ -88,7 +87,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             Listing::with("Table,Rows:uint,Error:text", tables.map(row).collect())
         }
         Transfer::Compare => {
-            verdicts("Source", Copier::connect(replica).await?.compare(worker).await?)
+            verdicts("Source", Copier::connect(replica, false).await?.compare(worker).await?)
         }
         Transfer::CompareReplica(options) => {
             let mut server = Source::default();
@@ -97,9 +96,9 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
         }
         Transfer::Switchover { accepts_uncertain } => {
             let exclusion = replica.exclude_others().await?;
-            let mut copier = Copier::connect(replica).await?.accepting(*accepts_uncertain);
+            let mut copier = Copier::connect(replica, *accepts_uncertain).await?;
             let uncertain = copier.hand_over(worker).await?;
-            promotion::promote(session, &exclusion, Manner::Switchover, &uncertain).await?
+            promotion::promote(session, &exclusion, Promotion::Switchover, &uncertain).await?
         }
     })
 }
@@ -111,7 +110,7 @@ fn verdicts(other: &str, comparisons: Vec<Comparison>) -> Listing {
             it.theirs,
             it.ours,
             it.result(),
-            it.differences.as_deref().or(it.doubt.as_deref()).unwrap_or_default()
+            it.differences.as_deref().or(it.caveat.as_deref()).unwrap_or_default()
         ]
     };
     let headings = format!("Table,{other}_Rows:uint,Rows:uint,Result:text,Differences:text");
@@ -135,7 +134,7 @@ impl Target for Worker {
         truncations: usize,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (origin, session) = (self.session.replication.origin.clone(), &mut self.session);
+            let (origin, session) = (self.session.replay.origin.clone(), &mut self.session);
             if origin.is_some() {
                 run_with(session, b"BEGIN", &[]).await?;
             }
@@ -145,10 +144,10 @@ impl Target for Worker {
             for column in &mut table.columns {
                 has_stored |= column.generated.take_if(|it| it.stored).is_some();
             }
-            session.overlay = has_stored.then(|| Arc::new(table));
-            session.replication.fills_table = true;
+            session.tables.overlay = has_stored.then(|| Arc::new(table));
+            session.tables.is_filling = true;
             let result = run_with(session, statement, parameters).await;
-            (session.overlay, session.replication.fills_table) = (None, false);
+            (session.tables.overlay, session.tables.is_filling) = (None, false);
             result?;
             let version = |it: &Table| (it.id, it.next_column_id, it.next_index_id);
             if has_stored && version(&session.catalog.base_table(name)?.table) != version(&defined)
@@ -185,7 +184,7 @@ impl Target for Worker {
         else {
             return Ok(Vec::new());
         };
-        let stored = rehearsal::table(database, &table, &cx)?;
+        let stored = dry_run::table(database, &table, &cx)?;
         Ok(stored.table.foreign_keys.iter().map(|key| key.parent.clone()).collect())
     }
 
@@ -193,18 +192,19 @@ impl Target for Worker {
         &mut self,
         all: &[(&TableName, &[u8], SqlMode)],
     ) -> BTreeMap<TableName, Error> {
-        rehearsal::failing_views(&mut self.session, all)
+        dry_run::failing_views(&mut self.session, all)
     }
 
     fn inspect_table(&mut self, definition: &[u8]) -> Result<Arc<Table>> {
-        aspects::table(definition, &self.session.new_context())
+        parts::table(definition, &self.session.new_context())
     }
 
     fn inspect_generated(&mut self, definition: &[u8]) -> Result<Vec<(String, String)>> {
         let (table, mut found) = (self.inspect_table(definition)?, Vec::new());
         for column in &table.columns {
-            found
-                .extend(doubts::unlisted_call(&table, column)?.map(|it| (column.name.clone(), it)));
+            found.extend(
+                expressions::unlisted_call(&table, column)?.map(|it| (column.name.clone(), it)),
+            );
         }
         Ok(found)
     }
@@ -214,15 +214,15 @@ impl Target for Worker {
     }
 
     fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>> {
-        aspects::of_table(definition, &self.session.new_context())
+        parts::of_table(definition, &self.session.new_context())
     }
 
     fn reserve<'a>(&'a mut self, databases: &'a BTreeSet<String>) -> BoxFuture<'a, Result<()>> {
         Box::pin(importing::mark(&mut self.session, databases))
     }
 
-    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<Aspects> {
-        aspects::of_program(definition, mode)
+    fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<ProgramParts> {
+        parts::of_program(definition, mode)
     }
 
     fn create_program<'a>(
@@ -231,9 +231,9 @@ impl Target for Worker {
         database_collation: Option<Collation>,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            self.session.replication.database_collation = database_collation;
+            self.session.replay.database_collation = database_collation;
             let result = self.execute(definition).await;
-            self.session.replication.database_collation = None;
+            self.session.replay.database_collation = None;
             result
         })
     }

@@ -4,13 +4,14 @@
 //! must be able to make every table that exists elsewhere. What MySQL itself runs is refused only
 //! while a MySQL server [follows](followers).
 
-use super::alter::{copies, has_rows};
-use super::operation::Operation;
-use super::{conversion, defaults, numbering, switch};
-use crate::binlog::{doubts, followers, known};
+use super::defaults;
+use crate::binlog::{expressions, followers, known};
+use crate::ddl::alter::{copies, has_rows};
+use crate::ddl::operation::Operation;
+use crate::ddl::{conversion, numbering};
 use crate::restore::STAGED;
 use crate::schema::expression;
-use crate::session::replication::Zones;
+use crate::session::binlog::Zones;
 use crate::syntax::change::Change;
 use crate::syntax::column::{DefaultSpec, conflicting_charsets};
 use crate::syntax::cursor::Cursor;
@@ -116,7 +117,7 @@ pub fn has_uncertain_default(
             None => is_new && known::dependency(new, column, op.cx)?.is_some(),
             Some(it) => {
                 (it.stored && is_copied || conversion::may_change(old, new, column))
-                    && doubts::concern(new, column)?
+                    && expressions::concern(new, column)?
             }
         };
         if is_uncertain {
@@ -127,8 +128,8 @@ pub fn has_uncertain_default(
 }
 
 fn is_logged(op: &Operation, table: &Table) -> bool {
-    switch::may_repeat(op, table)
-        && !op.session.replication.copies_rows
+    super::may_repeat(op, table)
+        && !op.session.replay.copies_rows
         && !table.name.name.starts_with(STAGED)
 }
 
@@ -142,14 +143,8 @@ fn constrained_default<'a>(old: &Table, new: &'a Table) -> Option<&'a str> {
         let mut unique = new.indexes.iter().filter(|it| it.unique).flat_map(|it| &it.parts);
         let is_key = unique.any(|it| it.column == column.id)
             || new.foreign_keys.iter().any(|it| it.columns.contains(&column.id));
-        let computed = new.columns.iter().filter_map(|it| match (&it.generated, &it.default) {
-            (Some(generated), _) => Some(&generated.expression),
-            (_, Some(ColumnDefault::Expression(sql))) => Some(sql),
-            _ => None,
-        });
-        let mut expressions = computed.chain(new.checks.iter().map(|it| &it.expression));
         is_key && !column.ty.nullable
-            || expressions.any(|it| expression::mentions(it, &column.name))
+            || expression::of_table(new).any(|it| expression::mentions(it, &column.name))
     };
     let mut added = defaults::added(old, new).into_iter().map(|id| &new.columns[new.position(id)]);
     added.find(is_constrained).map(|it| it.name.as_str())
@@ -158,7 +153,7 @@ fn constrained_default<'a>(old: &Table, new: &'a Table) -> Option<&'a str> {
 /// Each server has its own system time zone.
 fn check_zones(old: &Table, new: &Table) -> Result<()> {
     let uses_system =
-        |it: &Table| doubts::zones(&Arc::new(it.clone())).map(|it| it == Zones::System);
+        |it: &Table| expressions::zones(&Arc::new(it.clone())).map(|it| it == Zones::System);
     if uses_system(new)? && !uses_system(old)? {
         return Err(Error::unsupported(
             "CONVERT_TZ with the zone SYSTEM in a generated column, which a MySQL replica would \
