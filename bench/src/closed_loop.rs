@@ -66,10 +66,10 @@ pub fn measure(clients: Vec<Client<'_>>, time: Duration, servers: &[u32]) -> io:
 }
 
 /// Measures Underpin and a peer in each round, and lets them take turns at going first.
-pub fn in_turns(
+pub fn in_turns<T>(
     rounds: usize,
-    mut measure: impl FnMut(bool) -> io::Result<Speed>,
-) -> io::Result<Vec<[Speed; 2]>> {
+    mut measure: impl FnMut(bool) -> io::Result<T>,
+) -> io::Result<Vec<[T; 2]>> {
     let round = |number: usize| {
         let ours_first = number.is_multiple_of(2);
         let (first, second) = (measure(ours_first)?, measure(!ours_first)?);

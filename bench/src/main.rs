@@ -7,6 +7,7 @@
 //! | [`op`], [`pace`], [`load`], [`wire`] | the load generator |
 //! | [`run`], [`turn`], [`histogram`], [`machine`] | turns, and what they showed |
 //! | [`report`], [`verdict`], [`chart`] | what comes of it |
+//! | [`services`] | one workload of each service beside its peer |
 //! | [`recovery`] | how long nothing is acknowledged when a leader dies |
 //! | [`jobs`] | word count and sort beside Spark, Dask and coreutils |
 //! | [`encodings`] | Avro, Protobuf, Thrift and JSON in size and speed |
@@ -71,6 +72,7 @@ mod run;
 mod sagas;
 mod scale;
 mod servers;
+mod services;
 mod shards;
 mod spread;
 mod sql;
@@ -84,10 +86,10 @@ mod wire;
 
 use options::{Options, Recovery, Timed};
 use run::Results;
+use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
-use std::{fs, io};
 use underpin_e2e::ids as unique;
 use underpin_e2e::million::{self, Plan};
 
@@ -99,6 +101,7 @@ fn main() -> ExitCode {
     }
     let done = match words.split_first() {
         Some((verb, rest)) => match verb.as_str() {
+            "services" => Timed::parse("services", 2, rest).map(|it| services::run(&it)),
             "kv" => Options::parse(rest).map(|options| kv(&options)),
             "tree" => of_tree(rest).map(|options| tree(&options)),
             "recipes" => of_tree(rest).map(|options| recipes::run(&options)),
@@ -160,11 +163,6 @@ fn kv(options: &Options) -> io::Result<()> {
         recovery::measure(&recovery, &folder)?;
     }
     let page = report::write(&folder, &results)?;
-    // What the README shows: only of runs whose results are kept, and that have such a picture.
-    let first = folder.join(report::FIRST);
-    if options.out == "bench/results" && first.exists() {
-        fs::copy(first, Path::new(&options.out).join("newest.svg"))?;
-    }
     println!("{page}\nwritten to {}", folder.display());
     Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 /// What `underpin-bench --help` prints.
 pub const HELP: &str = "\
+cargo xtask bench services [OPTIONS]  one workload of each service beside its peer, in one table; options as ids
 cargo xtask bench kv [OPTIONS]        throughput, latency, CPU and memory beside the peers
 cargo xtask bench recovery [OPTIONS]  time without acknowledged writes after the leader is killed
 cargo xtask bench plot FOLDER         page and plots of a folder's raw data again
@@ -82,7 +83,7 @@ ids measures everything in turn, and draws what it costs when the time goes back
 of each take turns, and then each algorithm meet a slow server; levels has 64 connections, and one by one.
 
   --seconds N         measured seconds of each                          [3]
-  --rounds N          turns                                             [5 of ids, 3 of balance and tls, 2 of levels]
+  --rounds N          turns                                             [5 of ids, 3 of balance and tls, 2 of levels and services]
   --name, --out       as above                                          [its own]
 
 locks measures one owner and fifty, and then stops holders, kills servers, moves clocks and cuts networks.

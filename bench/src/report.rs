@@ -237,7 +237,6 @@ pub fn plots(folder: &Path, turns: &[Turn]) -> Vec<(&'static str, String)> {
         let latency = percentiles(&others);
         let medians = format!("{run}: medians");
         plots.extend([
-            (FIRST, bars::draw("Operations a second", &about, &speed[..speed.len().min(4)])),
             ("throughput.svg", bars::draw("Operations a second", &about, &speed)),
             ("cpu.svg", bars::draw(title, &about, &cpu)),
             ("latency.svg", lines::draw("Latency by percentile", &medians, &latency)),
@@ -250,9 +249,6 @@ pub fn plots(folder: &Path, turns: &[Turn]) -> Vec<(&'static str, String)> {
     }
     plots
 }
-
-/// The picture of a run's first few cases, which the README shows of the newest.
-pub const FIRST: &str = "first.svg";
 
 /// Bars for each case.
 fn groups(turns: &[Turn], wanted: impl Fn(&Case) -> bool, number: Of<'_>) -> Vec<Group> {
@@ -382,7 +378,7 @@ mod tests {
     #[test]
     fn plots_are_well_formed() {
         let plots = plots(Path::new("2026-01-01-kv"), &results().turns);
-        assert_eq!(plots.len(), 5);
+        assert_eq!(plots.len(), 4);
         for (name, svg) in plots {
             assert_well_formed(&svg);
             assert!(svg.contains("2026-01-01-kv"), "{name}");

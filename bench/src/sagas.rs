@@ -6,6 +6,7 @@
 use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;
 use crate::plain_http::{self, Connection};
+use crate::services::Rounds;
 use crate::spread::Spread;
 use crate::{machine, run};
 use serde_json::json;
@@ -74,6 +75,16 @@ pub fn run(options: &Options) -> io::Result<()> {
         );
     }
     run::publish(&folder, page)
+}
+
+/// Sagas a second, beside PostgreSQL.
+pub fn headline(options: &Options) -> io::Result<Rounds> {
+    let time = Duration::from_secs(options.seconds as u64);
+    let participant = plain_http::participant()?;
+    closed_loop::in_turns(options.rounds, |ours| match ours {
+        true => Ok(sagas(&coordinators(), participant, time)?.rate),
+        false => Ok(in_postgres(participant, time)?.rate),
+    })
 }
 
 fn table([one, other]: [&str; 2], rounds: &[[Speed; 2]]) -> String {

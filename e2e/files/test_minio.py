@@ -1,6 +1,13 @@
 """Sends the same random requests to Underpin and to MinIO, and compares the answers.
 
-The requests avoid the differences that docs/compat/s3.md lists.
+The requests here and in the other comparisons with MinIO avoid the cases in which MinIO:
+
+- adds no delete marker for a key that has no object;
+- lists a folder whose objects all have delete markers;
+- answers 206 for the last bytes of an empty object, and 404 for a missing key's copy onto itself;
+- gives the copy of a multipart object the MD5 of its bytes as its ETag;
+- answers 400 where Object Lock refuses a request;
+- takes a file of any size in a form whose `content-length-range` ends at 0.
 """
 
 import os

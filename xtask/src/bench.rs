@@ -20,7 +20,10 @@ pub fn run(words: &[&str]) -> ExitCode {
     }
     let binaries = target().join("release");
     let mut bench = Command::new(binaries.join("underpin-bench"));
-    if matches!(words.first(), Some(&("tree" | "recipes" | "locks" | "jobs" | "neighbours"))) {
+    if matches!(
+        words.first(),
+        Some(&("tree" | "recipes" | "locks" | "jobs" | "neighbours" | "services"))
+    ) {
         match e2e::python() {
             Ok(python) => drop(bench.env("UNDERPIN_PYTHON", python)),
             Err(reason) => {
@@ -66,6 +69,9 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         Some(&"jobs") => value("--peers").unwrap_or("spark,dask"),
         Some(&"locks") => "redis,zookeeper,databases,clocks",
         Some(&("sql" | "replication")) => "sysbench,databases",
+        Some(&"services") => {
+            "redis,etcd,zookeeper,nats-always,sysbench,databases,spark,nginx,haproxy,load"
+        }
         Some(&"balance") => "nginx,haproxy,nsd,load",
         _ => "",
     };

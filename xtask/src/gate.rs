@@ -7,8 +7,7 @@ use std::thread;
 use std::time::Instant;
 
 /// The first thing that the gate says.
-const USUAL_TIME: &str =
-    "On two cores, the gate takes 20 to 35 minutes in a new clone, depending on the processor.";
+const USUAL_TIME: &str = "The gate's first run is long. docs/verification.md says how long.";
 
 /// Programs that steps run.
 const PROGRAMS: [&str; 2] = ["underpin", "underpin-campaign"];

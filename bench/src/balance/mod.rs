@@ -13,6 +13,7 @@ use crate::machine;
 use crate::options::Timed as Options;
 use crate::progress::Progress;
 use crate::run;
+use crate::services::Rounds;
 use crate::spread::Spread;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -55,6 +56,15 @@ pub fn run(options: &Options) -> io::Result<()> {
     fs::write(folder.join("summary.md"), &page)?;
     println!("{page}\nwritten to {}", folder.display());
     Ok(())
+}
+
+/// HTTP requests a second, beside nginx.
+pub fn headline(options: &Options) -> io::Result<Rounds> {
+    let progress = Progress::new((options.rounds * proxies::CASES.len()) as u64);
+    let turns = proxies::measure(&place::Folder::new("balance"), options, &progress)?;
+    progress.end();
+    let [ours, theirs] = ["underpin", "nginx"].map(|name| &turns[&("HTTP", name)]);
+    Ok(ours.iter().zip(theirs).map(|(ours, theirs)| [ours.rate, theirs.rate]).collect())
 }
 
 /// A figure of some turns.

@@ -6,7 +6,9 @@ mod s3;
 pub use options::Options;
 
 use crate::closed_loop::{self, Client, Speed};
+use crate::options::Timed;
 use crate::servers::minio::{self, Minio};
+use crate::services::Rounds;
 use crate::spread::Spread;
 use crate::{machine, run};
 use s3::S3;
@@ -90,6 +92,16 @@ pub fn run(options: &Options) -> io::Result<()> {
     let version = machine::said(&minio, &["--version"]);
     let _ = writeln!(page, "- MinIO: {}", version.lines().next().unwrap_or_default());
     run::publish(&folder, page)
+}
+
+/// Small uploads a second on one node, beside one MinIO.
+pub fn headline(timed: &Timed) -> io::Result<Rounds> {
+    let (count, redundancy) = SETUPS[0];
+    let options = Options { timed: timed.clone(), setups: vec![], cases: vec![Case::SmallPut] };
+    closed_loop::in_turns(timed.rounds, |ours| match ours {
+        true => Ok(measure_underpin(count, redundancy, &options)?[0].rate),
+        false => Ok(measure_minio(count, &options)?[0].rate),
+    })
 }
 
 fn table(cases: &[Case], rounds: &[[Vec<Speed>; 2]]) -> String {

@@ -3,8 +3,9 @@
 mod text;
 mod usage;
 
-use crate::options::Jobs as Options;
-use crate::run;
+use crate::options::{Jobs as Options, Timed};
+use crate::services::Rounds;
+use crate::{closed_loop, run};
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
@@ -43,6 +44,23 @@ pub fn run(options: &Options) -> io::Result<()> {
     }
     page += &small_jobs()?;
     run::publish(&folder, page)
+}
+
+/// The kilobytes a second of a word count, beside PySpark. Both times include the command's start.
+pub fn headline(timed: &Timed) -> io::Result<Rounds> {
+    const MEGABYTES: usize = 200;
+    let (files, job) = (Folder::new("jobs"), JOBS[0]);
+    let input = files.join("text");
+    text::write(MEGABYTES, &mut File::create(&input)?)?;
+    closed_loop::in_turns(timed.rounds, |ours| {
+        let scratch = Folder::new("scratch");
+        let paths = [&input, &scratch.join("output"), scratch.path()];
+        let used = match ours {
+            true => Node::with_text(MEGABYTES)?.measure(job, job)?,
+            false => usage::measure(&mut peer("spark", job, paths), &[])?,
+        };
+        Ok(MEGABYTES as f64 * 1e3 / used.seconds)
+    })
 }
 
 fn beside_peers(options: &Options) -> io::Result<String> {

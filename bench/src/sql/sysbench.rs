@@ -2,12 +2,16 @@
 
 use super::client::execute;
 use super::options::Sysbench as Options;
-use super::shards;
 use super::subject::{self, Comparison, DATABASE, Subject};
-use crate::{machine, run};
+use super::{CACHE, shards};
+use crate::options::Timed;
+use crate::services::Rounds;
+use crate::{closed_loop, machine, run};
 use std::collections::BTreeMap;
 use std::io;
 use std::process::Command;
+use underpin_e2e::mysql::MySql;
+use underpin_e2e::sql::SqlServers;
 
 /// Each with whether it has only one client.
 const WORKLOADS: [(&str, bool); 5] = [
@@ -32,12 +36,7 @@ pub fn run(options: &Options) -> io::Result<()> {
     let (folder, comparison) =
         (run::folder(&timed.out, &timed.name)?, Comparison::start(*nodes as u16)?);
     let Comparison { ours, subjects, .. } = &comparison;
-    shards::split(ours, &borders(options));
-    for subject in subjects {
-        output(sysbench("oltp_read_write", &subject.ports[..1], options).arg("prepare"))?;
-        subject.catch_up()?;
-        warm(subject, *rows)?;
-    }
+    load(ours, subjects, options)?;
     let line = |(workload, is_alone): (&str, bool)| -> io::Result<String> {
         let clients = if is_alone { 1 } else { *connections };
         let turn = |who: usize| measure(&subjects[who], workload, clients, options);
@@ -64,6 +63,31 @@ pub fn run(options: &Options) -> io::Result<()> {
         " --- |".repeat(10)
     );
     run::publish(&folder, page)
+}
+
+/// Read-write transactions a second, beside one MySQL.
+pub fn headline(timed: &Timed) -> io::Result<Rounds> {
+    let options =
+        Options { timed: timed.clone(), ..Options::parse(&[]).map_err(io::Error::other)? };
+    let (nodes, mysql) = (SqlServers::start_with(options.nodes as u16, CACHE), MySql::start(1));
+    let subjects = [Subject::underpin(&nodes)?, Subject::mysql(&mysql)?];
+    load(&nodes, &subjects, &options)?;
+    subjects.iter().for_each(Subject::settle);
+    closed_loop::in_turns(timed.rounds, |ours| {
+        let subject = &subjects[usize::from(!ours)];
+        let speed = measure(subject, "oltp_read_write", options.connections, &options)?;
+        Ok(speed.transactions_per_second)
+    })
+}
+
+/// Splits Underpin's shards, fills the table in each subject, and warms the caches.
+fn load(ours: &SqlServers, subjects: &[Subject], options: &Options) -> io::Result<()> {
+    shards::split(ours, &borders(options));
+    subjects.iter().try_for_each(|subject| {
+        output(sysbench("oltp_read_write", &subject.ports[..1], options).arg("prepare"))?;
+        subject.catch_up()?;
+        warm(subject, options.rows)
+    })
 }
 
 /// The keys that divide the rows evenly, and part them from the index and from all other data.

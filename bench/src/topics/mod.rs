@@ -7,6 +7,7 @@ use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;
 use crate::run;
 use crate::servers::nats::Nats;
+use crate::services::Rounds;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Write};
@@ -57,6 +58,15 @@ pub fn run(options: &Options) -> io::Result<()> {
         synced_megabytes(time)?
     );
     run::publish(&folder, page)
+}
+
+/// Small messages a second in batches, beside NATS.
+pub fn headline(options: &Options) -> io::Result<Rounds> {
+    let ((bytes, count), time) = (CASES[1], Duration::from_secs(options.seconds as u64));
+    closed_loop::in_turns(options.rounds, |ours| {
+        let at_peak = if ours { ours_at_peak } else { nats_at_peak };
+        Ok(at_peak(count, &vec![b'x'; bytes], time)?.rate * count as f64)
+    })
 }
 
 /// Three nodes with a topic, and the address of the broker that leads it.

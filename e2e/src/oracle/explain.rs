@@ -1,4 +1,4 @@
-//! Why Redis and Underpin may answer differently: the whole list. For users the same stands by subject in
+//! Why Redis and Underpin may answer differently: the whole list. For users it is summed up in
 //! `docs/compat/redis.md`.
 
 use super::Replies;

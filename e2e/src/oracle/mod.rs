@@ -4,8 +4,8 @@
 //! [`generate`] makes requests from a seed: each command of ours with arguments that mostly fit,
 //! some that don't, broken frames, pipelines, transactions, watched keys that another connection
 //! changes. [`compare`] sends each to both servers, on a few pairs of connections that come and go,
-//! and reads the replies as bytes. Where they differ, [`explain`] must know why; each of its entries
-//! stands in `docs/compat/redis.md`. Anything else is a difference, and printed so that it can be
+//! and reads the replies as bytes. Where they differ, [`explain`] must know why; its entries are
+//! summed up in `docs/compat/redis.md`. Anything else is a difference, and printed so that it can be
 //! sent again by hand.
 //!
 //! After a difference both servers are emptied, so that one mistake is told once.

@@ -209,7 +209,7 @@ fn event(conn: u64, frame: &[u8]) -> Option<(u64, i32, String)> {
     (xid == -1).then_some((conn, what, reader.string().ok()??))
 }
 
-/// Where ZooKeeper 3.8 does what nobody can want; `docs/compat/zookeeper.md` has the list.
+/// Where ZooKeeper 3.8 does what nobody can want; `docs/compat/zookeeper.md` names the families.
 fn is_explained(code: i32, theirs: &[String], ours: &[String]) -> bool {
     let ([theirs], [ours]) = (theirs, ours) else { return false };
     match code {

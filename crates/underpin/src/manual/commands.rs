@@ -5,6 +5,7 @@ use clap::{Arg, Command};
 
 /// The help heading of the options that all client commands share. They are listed once.
 const CONNECTION: &str = "Connection";
+const LINK: &str = "[connection options](#connection-options)";
 
 /// The whole page, without its title.
 pub fn markdown(grammar: Command) -> String {
@@ -23,7 +24,7 @@ pub fn markdown(grammar: Command) -> String {
     page += "\n## Connection options\n\nCommands that talk to a cluster take these options.\n";
     page += &arguments(&shared);
     for noun in visible(&grammar) {
-        page += &section(noun, "##", &shared);
+        page += &section(noun, "##", &shared, &[]);
     }
     page.trim_end().to_owned()
 }
@@ -36,8 +37,8 @@ fn is_connection(arg: &Arg) -> bool {
     arg.get_help_heading() == Some(CONNECTION)
 }
 
-/// A command and its subcommands.
-fn section(command: &Command, heading: &str, shared: &[&Arg]) -> String {
+/// A command and its subcommands, without the arguments that are `listed` for its parent.
+fn section(command: &Command, heading: &str, shared: &[&Arg], listed: &[&Arg]) -> String {
     let mut text = format!("\n{heading} {}\n", command.get_bin_name().unwrap_or_default());
     if let Some(about) = command.get_long_about().or(command.get_about()) {
         text += &format!("\n{about}\n");
@@ -49,15 +50,45 @@ fn section(command: &Command, heading: &str, shared: &[&Arg]) -> String {
     if !aliases.is_empty() {
         text += &format!("\nAliases: `{}`.\n", aliases.join("`, `"));
     }
-    let (connection, own): (Vec<&Arg>, Vec<&Arg>) = command
-        .get_arguments()
-        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
-        .partition(|arg| is_connection(arg) && shared.contains(arg));
+    let is_new = |arg: &&Arg| !is_among(arg, listed.iter().copied());
+    let (connection, own) = split(shown(command).filter(is_new), shared);
     text += &arguments(&own);
     if !connection.is_empty() {
-        text += "\nIt also takes the [connection options](#connection-options).\n";
+        text += &format!("\nIt also takes the {LINK}.\n");
     }
-    visible(command).fold(text, |text, verb| text + &section(verb, "###", shared))
+    let common = common_options(command);
+    let (connection, options) = split(common.iter().copied().filter(is_new), shared);
+    text += &match (connection.is_empty(), options.is_empty()) {
+        (true, true) => String::new(),
+        (true, false) => "\nAll its subcommands take these options:\n".to_owned(),
+        (false, true) => format!("\nAll its subcommands take the {LINK}.\n"),
+        (false, false) => format!("\nAll its subcommands take the {LINK} and these:\n"),
+    };
+    text += &arguments(&options);
+    let listed = [listed, &common].concat();
+    visible(command).fold(text, |text, verb| text + &section(verb, "###", shared, &listed))
+}
+
+fn shown(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
+}
+
+/// Whether one of the others is described in the same words.
+fn is_among<'a>(arg: &Arg, mut others: impl Iterator<Item = &'a Arg>) -> bool {
+    others.any(|other| other.get_id() == arg.get_id() && row(other) == row(arg))
+}
+
+/// Parts the `shared` connection options from the other arguments.
+fn split<'a>(args: impl Iterator<Item = &'a Arg>, shared: &[&Arg]) -> (Vec<&'a Arg>, Vec<&'a Arg>) {
+    args.partition(|arg| is_connection(arg) && shared.contains(arg))
+}
+
+/// The options that all subcommands have, if there are several.
+fn common_options(command: &Command) -> Vec<&Arg> {
+    let verbs = Vec::from_iter(visible(command));
+    let [first, _, ..] = verbs[..] else { return Vec::new() };
+    let is_common = |arg: &&Arg| verbs.iter().all(|verb| is_among(arg, shown(verb)));
+    shown(first).filter(|arg| !arg.is_positional()).filter(is_common).collect()
 }
 
 /// A table of arguments, or nothing if there are none.

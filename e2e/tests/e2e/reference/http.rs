@@ -3,6 +3,7 @@
 
 use super::{code_list, fetch, http_address, sources, table};
 use serde_json::Value;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,6 +11,10 @@ use underpin_e2e::cluster::Dev;
 use underpin_e2e::{http, wait};
 
 const METHODS: [&str; 5] = ["get", "post", "put", "patch", "delete"];
+const RESPONSE_COLUMNS: [&str; 3] = ["status", "JSON body", "meaning"];
+
+/// A row of a table of responses.
+type Response = [String; 3];
 
 #[test]
 fn the_openapi_document_has_exactly_the_routes_that_exist() {
@@ -75,9 +80,15 @@ pub fn markdown(document: &Value) -> String {
     let mut seen = BTreeSet::new();
     for tag in tags.iter().filter(|tag| seen.insert(*tag)) {
         page += &format!("\n## {tag}\n");
+        let routes = Vec::from_iter(all.iter().filter(|(_, _, it)| tag_of(it) == *tag));
+        let shared = shared_responses(routes.iter().flat_map(|it| responses(document, it.2)));
+        if !shared.is_empty() {
+            page += "\nWhere a route of this section only names a status, it means:\n";
+            page += &table(RESPONSE_COLUMNS, shared.clone());
+        }
         let mut previous: Option<(&str, String)> = None;
-        for (path, method, operation) in all.iter().filter(|(_, _, it)| tag_of(it) == *tag) {
-            let body = describe(document, path, operation);
+        for (path, method, operation) in routes {
+            let body = describe(document, path, operation, &shared);
             page += &format!("\n### `{} {path}`\n\n", method.to_uppercase());
             let current = Some((*path, body.clone()));
             page += if previous == current { "The same as above.\n" } else { &body };
@@ -102,7 +113,7 @@ fn operations(document: &Value) -> Vec<(&str, &str, &Value)> {
     entries(&document["paths"]).into_iter().flat_map(of_path).collect()
 }
 
-fn describe(document: &Value, path: &str, operation: &Value) -> String {
+fn describe(document: &Value, path: &str, operation: &Value, common: &[Response]) -> String {
     let resolve = |value| resolve(document, value);
     let summary = text(&operation["summary"]);
     let public = operation["security"].as_array().is_some_and(Vec::is_empty);
@@ -131,12 +142,34 @@ fn describe(document: &Value, path: &str, operation: &Value) -> String {
         section += &properties(&content["schema"]);
     }
 
+    let (named, own): (Vec<_>, Vec<_>) =
+        responses(document, operation).into_iter().partition(|it| common.contains(it));
+    let label = if own.is_empty() { "Statuses" } else { "Other statuses" };
+    section += &table(RESPONSE_COLUMNS, own);
+    if !named.is_empty() {
+        let statuses = Vec::from_iter(named.into_iter().map(|[status, ..]| status));
+        section += &format!("\n{label}: {}.\n", statuses.join(", "));
+    }
+    section
+}
+
+fn responses(document: &Value, operation: &Value) -> Vec<Response> {
     let rows = entries(&operation["responses"]).into_iter().map(|(status, response)| {
-        let response = resolve(response);
+        let response = resolve(document, response);
         let body = response["content"]["application/json"].get("schema").map(type_of);
         [status.to_owned(), body.unwrap_or_default(), text(&response["description"])]
     });
-    section + &table(["status", "JSON body", "meaning"], rows)
+    rows.collect()
+}
+
+/// For each status, its most frequent response, if several routes have it.
+fn shared_responses(all: impl Iterator<Item = Response>) -> Vec<Response> {
+    let mut counts: BTreeMap<Response, usize> = BTreeMap::new();
+    all.for_each(|response| *counts.entry(response).or_default() += 1);
+    let mut repeated = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 1));
+    repeated.sort_by_key(|([status, ..], count)| (status.clone(), Reverse(*count)));
+    repeated.dedup_by_key(|([status, ..], _)| status.clone());
+    repeated.into_iter().map(|(response, _)| response).collect()
 }
 
 /// What a `$ref` points to, or the value itself if it is not one.
