@@ -73,7 +73,7 @@ const COMPARISONS: [Comparison; 10] = [
     },
     Comparison {
         service: "jobs",
-        workload: "kB of a word count, on one node",
+        workload: "kB of 200 MB in a word count, on one node",
         peer: "PySpark",
         measure: jobs::headline,
     },
