@@ -23,7 +23,7 @@ impl Store {
             txn.write(&CHUNKS, key, write.clone());
             Ok(())
         };
-        self.0.db.transact(change).await
+        self.0.db.essential().transact(change).await
     }
 
     /// Opens a blob, even if it has lost its references since the backup's snapshot.

@@ -148,6 +148,13 @@ impl DiskSpace {
     }
 }
 
+/// Whether a shard has the leases and the progress of archivers. They are Redis clients, which cannot
+/// mark a write as essential, so all writes to their bucket count as such.
+pub(crate) fn is_of_archivers(map: &ClusterMap, shard: ShardId) -> bool {
+    let bucket = map.spans.get(&shard).and_then(|span| map.sharded.get(&span.bucket));
+    bucket.is_some_and(|bucket| bucket.name == "_archive")
+}
+
 /// Whether a leader's message brings more than this node can take now. The leader will ask again
 /// how far this log goes.
 pub(super) fn is_too_much(core: &Core, message: &raft::Message) -> bool {

@@ -6,6 +6,7 @@ use crate::core::peer::Forwarded;
 use crate::core::shard_ids::{META, is_dynamic, local_shard};
 use crate::core::{BUSY, Origin, TRY_AGAIN};
 use crate::machine::log::LogQuery;
+use crate::replica::disk_space::is_of_archivers;
 use crate::replica::scan::{Postponed, Wanted};
 use crate::replica::{Read, Waiter, Walk};
 use api::leaderless::Ask;
@@ -201,7 +202,7 @@ fn list(cx: &Context, ask: &Ask) -> Result<Reply, Failure> {
 fn overload(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Option<Failure> {
     let is_essential = call.is_essential();
     let (replica, call, now) = (&cx.store.replicas[&id], call.describe(), cx.core.now.mono);
-    let grows = || call.grows() && !is_essential;
+    let grows = || call.grows() && !is_essential && !is_of_archivers(&cx.cluster.map, id);
     if !cx.store.disk_space.has_room(cx.core, replica) && grows() {
         return Some(Failure::NotDone(NotDone::DiskFull));
     }
