@@ -101,4 +101,15 @@ def test_a_start_with_clocks_that_were_ahead(tmp_path):
             assert keys.expireat("b", in_an_hour)
             assert 3_000 < keys.ttl("a") <= 3_600 and 3_000 < keys.ttl("b") <= 3_600
             assert keys.expireat("b", in_an_hour - 7_200) and not keys.exists("b")
+            keys.hset("h", mapping={"a": 1, "b": 1, "c": 1, "past": 1})
+            for command in [
+                f"HEXPIREAT h {in_an_hour} FIELDS 1 a",
+                f"HPEXPIREAT h {in_an_hour}000 NX FIELDS 1 b",
+                f"HGETEX h EXAT {in_an_hour} FIELDS 1 c",
+                f"HSETEX h FNX PXAT {in_an_hour}000 FIELDS 1 d 1",
+                f"HEXPIREAT h {in_an_hour - 7_200} FIELDS 1 past",
+            ]:
+                keys.execute_command(*command.split())
+            assert all(3_000 < ttl <= 3_600 for ttl in keys.httl("h", *"abcd"))
+            assert not keys.hexists("h", "past")
             assert keys.execute_command("LOCK.ACQUIRE", "second", "me", 1_000) > fence

@@ -62,7 +62,7 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
             "the cluster's time is {ahead} ahead of the nodes' clocks, and returns within {lasts}"
         );
         let help = "check that the clocks are right now. Until then, use TTLs instead of absolute \
-                    times of expiry in scripts and for the fields of hashes";
+                    times of expiry in scripts";
         found.push(problem(false, what, help));
     }
     found.extend(status.upgrade().map(|(what, help)| problem(false, what, help)));

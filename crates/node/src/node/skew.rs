@@ -1,14 +1,15 @@
 //! Shard time that is ahead of the nodes' clocks, as it is after a start with wrong clocks.
 //!
 //! Stamps never go back, so shard time takes long to return. Meanwhile a key that is to expire at a
-//! time of day would go early. The node therefore turns such times into TTLs when a request arrives.
+//! time of day would go early. The node therefore corrects such times when a request arrives.
+//! It leaves scripts alone, since they may compute their times from `TIME`, which is shard time.
 
 use crate::core::Core;
 use crate::core::shard_ids::FOUNDING;
 use crate::replica::Store;
 use api::Call;
-use base::Wall;
 use base::time::MILLISECOND;
+use base::{Bytes, Wall};
 use state::kv::{Expiry, Op};
 
 /// Less than this is neither reported nor corrected.
@@ -43,8 +44,35 @@ impl Skew {
                 && at > now_ms
             {
                 *expiry = Expiry::InMs(at - now_ms);
+            } else if let Op::Command(args) = op {
+                self.shift_field_expiry(args, now_ms);
             }
         }
+    }
+
+    /// Turns the time of day at which hash fields are to expire into shard time.
+    fn shift_field_expiry(self, args: &mut [Bytes], now_ms: i64) -> Option<()> {
+        let (place, unit_ms) = absolute_field_expiry(args)?;
+        let time = args.get_mut(place)?;
+        let at = str::from_utf8(time).ok()?.parse::<i64>().ok()?;
+        if at.checked_mul(unit_ms)? > now_ms {
+            *time = at.checked_add(self.ahead_ms as i64 / unit_ms)?.to_string().into();
+        }
+        Some(())
+    }
+}
+
+/// Which argument of a command on hash fields is a time of day, and its unit in milliseconds.
+fn absolute_field_expiry(args: &[Bytes]) -> Option<(usize, i64)> {
+    let is = |at: usize, word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
+    let unit = |at, seconds, millis| is(at, seconds).then_some(1_000).or(is(at, millis).then_some(1));
+    if args.len() < 3 {
+        None
+    } else if is(0, "hsetex") || is(0, "hgetex") {
+        let mut options = (2..args.len()).take_while(|at| !is(*at, "fields"));
+        options.find_map(|at| Some((at + 1, unit(at, "exat", "pxat")?)))
+    } else {
+        Some((2, unit(0, "hexpireat", "hpexpireat")?))
     }
 }
 
