@@ -68,6 +68,7 @@ struct State {
     encoder: Option<EventEncoder>,
     changes_catalog: bool,
     changes_counter: bool,
+    uses_reserve: bool,
     branch: Option<BranchStep>,
     /// The newest values of keys that were read ahead under a lock.
     prefetched: BTreeMap<Bytes, Option<Bytes>>,
@@ -374,6 +375,11 @@ impl Transaction {
         self.state().buffer.destroys.push(range);
     }
 
+    /// Lets a small commit that removes something succeed on full disks, although it also writes.
+    pub fn use_reserve(&self) {
+        self.state().uses_reserve = true;
+    }
+
     /// Whether it has anything to commit.
     pub fn has_writes(&self) -> bool {
         !self.state().buffer.is_empty()
@@ -611,6 +617,7 @@ impl Transaction {
     ) -> Result<Committed> {
         let client = &self.0.session.client;
         let destroys = std::mem::take(&mut state.buffer.destroys);
+        let needs_room = destroys.is_empty() && !state.uses_reserve;
         let State { buffer, encoder, while_held, requires, changes_catalog, branch, .. } = state;
         let (mut writes, events) = buffer.into_contents(encoder)?;
         let mut stager = Stager::new(&client.db, &client.options, holder.id);
@@ -623,7 +630,7 @@ impl Transaction {
                 bytes += size(&write);
                 some.push(write);
             }
-            if destroys.is_empty() && some.iter().any(|(_, value)| value.is_some()) {
+            if needs_room && some.iter().any(|(_, value)| value.is_some()) {
                 client.db.check_room()?;
             }
             let rows = some.iter().filter(|(key, _)| branch.is_none() && !queue::is_message(key));

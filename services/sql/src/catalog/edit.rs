@@ -19,6 +19,7 @@ pub struct Edit {
     /// The newest catalog with this edit's changes and generation.
     catalog: Catalog,
     changed: BTreeSet<Key>,
+    only_removes: bool,
     cluster_version: ClusterVersion,
 }
 
@@ -47,7 +48,8 @@ impl Edit {
         }
         catalog.generation += 1;
         let cluster_version = store.database().cluster_version();
-        Ok(Edit { txn: txn.clone(), catalog, changed: BTreeSet::new(), cluster_version })
+        let (txn, changed) = (txn.clone(), BTreeSet::new());
+        Ok(Edit { txn, catalog, changed, only_removes: true, cluster_version })
     }
 
     pub fn catalog(&self) -> &Catalog {
@@ -65,6 +67,7 @@ impl Edit {
         }
         self.txn.put(key.bytes(), encoded).map_err(store_error)?;
         self.catalog.apply(&key, Some(record))?;
+        self.only_removes = false;
         self.changed.insert(key);
         Ok(())
     }
@@ -96,6 +99,9 @@ impl Edit {
         txn.put(stored::log_key(generation), stored::encode(&self.changed)).map_err(store_error)?;
         if generation > LOG_LENGTH {
             txn.delete(stored::log_key(generation - LOG_LENGTH)).map_err(store_error)?;
+        }
+        if self.only_removes {
+            txn.use_reserve();
         }
         txn.change_catalog();
         txn.commit().await.map(drop).map_err(store_error)
