@@ -22,8 +22,8 @@ pub fn store_error(error: sql_store::Error) -> Error {
         }
         Store::DiskFull => Error::new(
             1114,
-            "The table is full, because the cluster's disks are; drop or truncate a table, purge \
-             the binary logs, or enlarge the disks",
+            "The table is full, because the cluster's disks are; use DROP or TRUNCATE, delete \
+             rows in smaller batches, purge the binary logs, or enlarge the disks",
         ),
         Store::Unknown(_) => Error::new(1180, format!("Got error during COMMIT: {error}")),
         Store::TooLarge { what: "key", .. } => Error::new(1071, format!("Key too long: {error}")),
@@ -31,9 +31,13 @@ pub fn store_error(error: sql_store::Error) -> Error {
             Error::new(1118, format!("Row size too large: {error}"))
         }
         Store::TooLarge { .. } => Error::new(1197, format!("Transaction too large: {error}")),
-        Store::TemporaryFile(why) => {
-            Error::new(3, format!("Error writing or reading a temporary file: {why}"))
-        }
+        Store::TemporaryFile(why) => Error::new(
+            3,
+            format!(
+                "Error writing or reading a temporary file: {why}; if the disk is full, use DROP \
+                 or TRUNCATE, or delete rows in smaller batches"
+            ),
+        ),
         Store::Trimmed { .. } | Store::Internal(_) => Error::internal(error),
     }
 }
