@@ -4,6 +4,7 @@
 //! This crate knows no protocol, no file and no socket, and depends on next to nothing, so that
 //! everything else may depend on it.
 
+pub mod backoff;
 pub mod base64;
 pub mod checksum;
 pub mod codec;
@@ -16,6 +17,7 @@ pub mod random;
 pub mod time;
 pub mod version;
 
+pub use backoff::Backoff;
 pub use failure::{Failure, MetaRefusal, NotDone, Refusal};
 pub use id::{ClusterId, ConnId, Incarnation, NodeId, ReplicaId, ShardId};
 pub use key::{Key, KeyRange};

@@ -8,6 +8,7 @@ pub use transaction::Transaction;
 use crate::connection::{Connection, Lost, Unusable};
 use crate::options::Options;
 use crate::silent;
+use base::Backoff;
 use bytes::Bytes;
 use resp_client::Command;
 use resp_client::error::{Attempt, Error, ErrorCode, Failure};
@@ -16,8 +17,7 @@ use std::time::{Duration, Instant};
 use wire::resp::Value;
 
 /// The shortest and the longest pause before trying again.
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+const BACKOFF: Backoff = Backoff::millis(10, 200);
 
 /// One connection to a cluster, used by one thread. See the [crate's page](crate).
 #[derive(Debug)]
@@ -127,7 +127,7 @@ impl Client {
         // Where and why an attempt's outcome became unknown: that it was is never forgotten.
         let mut open: Option<(String, String)> = None;
         let mut unreachable = 0;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = BACKOFF;
         let mut result = first;
         loop {
             match result {
@@ -150,15 +150,14 @@ impl Client {
             }
             let stop = open.is_some() && !may_repeat;
             let gone = unreachable >= self.options.rounds_max as usize * self.failures.len();
-            let timeout = Instant::now() + pause >= deadline;
+            let timeout = Instant::now() + backoff.pause >= deadline;
             if stop || gone || timeout {
                 let error = Error::NotDone { tried: self.tried(), timeout: timeout && !gone };
                 return Err(self.blame(open, error));
             }
             // The first walk past the other endpoints is not slowed down.
             if unreachable == 0 || unreachable >= self.failures.len() {
-                sleep(pause);
-                pause = (pause * 2).min(PAUSE_MAX);
+                sleep(backoff.advance());
             }
             result = self.attempt(command, before, deadline);
         }

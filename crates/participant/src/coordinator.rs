@@ -2,6 +2,7 @@
 
 use crate::call::{Call, Error, Result};
 use crate::http::{self, Agent};
+use base::Backoff;
 use serde_json::{Map, Value, json};
 use std::fmt;
 use std::sync::Arc;
@@ -220,16 +221,15 @@ impl Coordinator {
         if self.urls.is_empty() {
             return Err(Error::Invalid("the coordinator's client has no endpoints".into()));
         }
-        let (deadline, mut pause) = (Instant::now() + TIMEOUT, Duration::from_millis(20));
+        let (deadline, mut backoff) = (Instant::now() + TIMEOUT, Backoff::millis(20, 1_000));
         let login = Vec::from_iter(self.authorization.as_deref().map(|is| ("authorization", is)));
         loop {
             match self.send(&format!("{}/{route}", self.node_url()), query, &login, body) {
-                Err(Error::Unavailable(_)) if Instant::now() + pause < deadline => {}
+                Err(Error::Unavailable(_)) if Instant::now() + backoff.pause < deadline => {}
                 result => return result,
             }
             self.next.fetch_add(1, Ordering::Relaxed);
-            std::thread::sleep(pause);
-            pause = (2 * pause).min(Duration::from_secs(1));
+            std::thread::sleep(backoff.advance());
         }
     }
 

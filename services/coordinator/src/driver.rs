@@ -15,6 +15,7 @@ use crate::participants::Participants;
 use crate::store::{self, BUCKET, ROW_BYTES_MAX, Row};
 use crate::transaction::Transaction;
 use crate::transaction::progress::{self, Call, Context, Outcome, Policy};
+use base::Backoff;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::db::{self, Database, Version};
@@ -98,7 +99,7 @@ impl Driver {
     ) -> Result<Step> {
         // Writes with an unknown outcome. Each may land at any time.
         let mut unknown: Vec<Step> = Vec::new();
-        let (deadline, mut pause_ms_max) = (self.db.now() + CONFLICTS_LAST, 1);
+        let (deadline, mut backoff) = (self.db.now() + CONFLICTS_LAST, Backoff::millis(1, 128));
         loop {
             let is_guess = guess.is_some();
             let Stored { row: old, version } = match guess.take() {
@@ -125,8 +126,8 @@ impl Driver {
                 Ok(version) => return Ok(self.committed(step, version)),
                 Err(db::Error::Conflict) if is_guess => {}
                 Err(db::Error::Conflict) if self.db.now() < deadline => {
+                    let pause_ms_max = backoff.advance().as_millis() as u64;
                     self.db.sleep(Duration::from_millis(self.db.random() % pause_ms_max)).await;
-                    pause_ms_max = (pause_ms_max * 2).min(128);
                 }
                 Err(db::Error::Unknown(_)) if unknown.len() + 1 < COMMIT_TRIES => {
                     unknown.push(step);

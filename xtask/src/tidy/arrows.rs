@@ -52,7 +52,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("tools", &["base", "wire", "protocols", "state", "client", "kit", "cmdline"]),
-    ("lock", &["client"]),
+    ("lock", &["base", "client"]),
     ("participant", &["base", "client"]),
     ("coordinator", &["base", "handle", "kit", "sim"]),
     ("monitor", &["handle", "kit"]),

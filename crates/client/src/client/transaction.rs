@@ -1,6 +1,7 @@
 //! Reads, and writes that take effect together if nothing that was read has changed.
 
 use super::Client;
+use base::Backoff;
 use bytes::Bytes;
 use resp_client::error::{Error, Failure};
 use resp_client::steps::{self, Answers, Ask, End, Values};
@@ -25,8 +26,8 @@ pub struct Transaction<'a> {
     known: Values,
 }
 
-/// The longest pause between two tries.
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// The pauses between two tries.
+const BACKOFF: Backoff = Backoff::new(Duration::from_micros(500), Duration::from_millis(50));
 
 impl Client {
     /// Carries out `work`: it reads, decides, and says what to write. The writes take effect together, and
@@ -63,7 +64,7 @@ impl Client {
         mut work: impl FnMut(&mut Transaction<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let deadline = Instant::now() + self.options.timeout;
-        let (mut pause, mut conflict) = (Duration::from_micros(500), false);
+        let (mut backoff, mut conflict) = (BACKOFF, false);
         loop {
             let mut transaction = Transaction {
                 client: self,
@@ -94,11 +95,10 @@ impl Client {
                     transaction.leave();
                 }
             }
-            if Instant::now() + pause >= deadline {
+            if Instant::now() + backoff.pause >= deadline {
                 return Err(self.too_late(conflict));
             }
-            sleep(pause);
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.advance());
         }
     }
 

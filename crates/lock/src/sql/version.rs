@@ -2,8 +2,8 @@
 
 use super::{Database, Failure};
 use crate::Error;
+use base::Backoff;
 use std::thread::sleep;
-use std::time::Duration;
 
 /// Rows of a table that count their changes, and the column that is to be changed.
 ///
@@ -36,9 +36,6 @@ pub struct Version<'a> {
     pub version: &'a str,
 }
 
-/// The pause after somebody else was faster grows up to this.
-const PAUSE_MAX: Duration = Duration::from_millis(50);
-
 impl Version<'_> {
     /// Has `change` make a new value of the old one, and writes that if nobody changed the row meanwhile;
     /// if somebody did, all of it happens again, `tries` times at most. What was written, or `None` if
@@ -65,7 +62,7 @@ impl Version<'_> {
             place(2),
             place(3)
         );
-        let mut pause = Duration::from_millis(1);
+        let mut backoff = Backoff::millis(1, 50);
         for _ in 0..tries {
             let answer = database.run(&read, &[key])?;
             let Some([old, seen]) = answer.rows.first().map(Vec::as_slice) else {
@@ -79,8 +76,7 @@ impl Version<'_> {
                 Ok(_) | Err(Failure::Busy) => {}
                 Err(failure) => return Err(failure.into()),
             }
-            sleep(pause);
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.advance());
         }
         Err(Error::Unreachable(format!("others changed {table} {key:?} in each of {tries} tries")))
     }

@@ -16,6 +16,7 @@ pub use url::Url;
 pub use writer::{Expected, Writer};
 
 use axum::http::{self, Method, header};
+use base::Backoff;
 use bytes::Bytes;
 use kit::cli::report::{Exit, Failed};
 use kit::cli::{Session, escape};
@@ -352,7 +353,8 @@ impl Client {
     }
 
     fn send(&self, request: &Request) -> Result<http::Response<Bytes>> {
-        let (began, mut pause, mut repeated) = (Instant::now(), Duration::from_millis(20), false);
+        let (began, mut backoff, mut repeated) =
+            (Instant::now(), Backoff::millis(20, 1_000), false);
         loop {
             let error = match self.send_once(request) {
                 Ok(response) => return Ok(response),
@@ -362,8 +364,8 @@ impl Client {
             if !passing || !self.reached.load(Ordering::Relaxed) || began.elapsed() > RETRY_MAX {
                 return Err(error);
             }
-            std::thread::sleep(pause);
-            (pause, repeated) = ((pause * 2).min(Duration::from_secs(1)), true);
+            std::thread::sleep(backoff.advance());
+            repeated = true;
         }
     }
 

@@ -3,7 +3,7 @@
 use super::authentication::in_time;
 use super::error::LinkError;
 use super::transport::{Reader, Transport};
-use super::{PAUSE_MAX, PAUSE_MIN, prepare};
+use super::{PAUSE_MAX, REDIAL, prepare};
 use crate::driver::{Core, READ_BYTES, Shared, accept};
 use base::{Incarnation, NodeId};
 use bytes::BytesMut;
@@ -167,7 +167,7 @@ impl Shared {
             link.peer_is_back.notify_one();
         }
         while down().is_some() {
-            sleep(PAUSE_MIN / 4).await;
+            sleep(REDIAL.pause / 4).await;
         }
     }
 

@@ -34,7 +34,7 @@ use super::{Core, Inputs, Shared};
 use crate::cluster::LinkStatus;
 use crate::queue::SendQueue;
 use authentication::in_time;
-use base::{Bytes, Incarnation, NodeId};
+use base::{Backoff, Bytes, Incarnation, NodeId};
 use bytes::BytesMut;
 use error::{LinkError, Tls};
 use node::Input;
@@ -53,8 +53,8 @@ use tokio::time::timeout;
 use transport::{Reader, Transport, Writer};
 use wire::peer::{Handshake, Kind, LinkKind, Peer, frame, handshake};
 
-const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+const REDIAL: Backoff = Backoff::new(Duration::from_millis(20), PAUSE_MAX);
 /// A link that lasted so long is dialed again without much of a pause.
 const STEADY_AFTER: Duration = Duration::from_secs(2);
 const CONNECT_MAX: Duration = Duration::from_secs(3);
@@ -211,7 +211,7 @@ impl Shared {
     /// Dials, stays, and dials again.
     async fn keep_up(self: Rc<Self>, link: Rc<Link>) {
         let mut random = base::Random::new(crate::clock::entropy_u64());
-        let mut pause = PAUSE_MIN;
+        let mut backoff = REDIAL;
         let mut told: Option<(String, Instant)> = None;
         loop {
             link.leaves_tunnel.set(false);
@@ -225,7 +225,7 @@ impl Shared {
                     self.down(&mut self.core.borrow_mut(), &link);
                     // A link that the other side ends at once is no better than none.
                     if since.elapsed() >= STEADY_AFTER {
-                        pause = PAUSE_MIN;
+                        backoff = REDIAL;
                         told = None;
                     }
                     trouble
@@ -236,8 +236,7 @@ impl Shared {
             *link.trouble.borrow_mut() = trouble.text;
             self.publish(&self.core.borrow());
             let jitter = random.between(500, 1_000) as u32;
-            let _ = timeout(pause * jitter / 1_000, link.peer_is_back.notified()).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            let _ = timeout(backoff.advance() * jitter / 1_000, link.peer_is_back.notified()).await;
         }
     }
 

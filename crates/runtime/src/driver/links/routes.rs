@@ -12,7 +12,7 @@ use super::Link;
 use super::error::LinkError;
 use super::transport::{Reader, Transport};
 use crate::driver::Shared;
-use base::NodeId;
+use base::{Backoff, NodeId};
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -97,7 +97,7 @@ impl Shared {
 
     /// Probes the ways to a peer until it answers on a direct link.
     async fn search(self: Rc<Self>, peer: NodeId) {
-        let (mut pause, mut successes) = (PERIOD, 0);
+        let (mut backoff, mut successes) = (Backoff::new(PERIOD, PAUSE_MAX), 0);
         // Nodes begin with different relays, which spreads the tunnels.
         let mut tried = self.world.node.0.wrapping_add(peer.0) as usize % 1_024;
         while let Some(link) = self.normal_link(peer) {
@@ -107,14 +107,13 @@ impl Shared {
                 if successes == PROBES_TO_RETURN {
                     return self.leave_tunnels(peer);
                 }
-                pause = PAUSE_MAX;
+                backoff.pause = PAUSE_MAX;
             } else if self.hears(peer) {
                 return;
             } else if let Some(relay) = self.better_way(&link, &mut tried).await {
                 self.reroute(&link, Some(relay));
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.advance()).await;
         }
     }
 
