@@ -69,7 +69,7 @@ pub use verifier::{Verifier, Verifiers};
 
 /// The typed database and calls between nodes, and the RESP client for [`Context::redis`].
 pub mod handle {
-    pub use ::handle::{db, peers};
+    pub use ::handle::{db, locked, peers};
     pub use resp_client::*;
 }
 

@@ -7,11 +7,11 @@ use crate::operator::Operator;
 use api::{Call, Reply};
 use base::{Bytes, ConnId, Failure, NotDone, Random};
 use handle::db::Database;
-use handle::{Later, Line, World};
+use handle::{Later, Line, World, locked};
 use resp_client::{Cluster, Settings};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::{poll_fn, ready};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -346,9 +346,4 @@ impl Drop for Connection {
         shared.inboxes.remove(&self.conn);
         shared.requests.push(IoRequest::Close(self.conn));
     }
-}
-
-/// A panic in a task is a finding, after which all tasks are dropped.
-fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

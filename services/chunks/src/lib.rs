@@ -77,8 +77,8 @@ pub use safety::{Arrival, endangered_by_stop};
 pub use store::{Options, Store};
 pub use writer::{Writer, Written};
 
+use handle::locked;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Why the store could not do something.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,8 +118,4 @@ impl From<base::codec::DecodeError> for Error {
     fn from(error: base::codec::DecodeError) -> Error {
         Error::Format(error)
     }
-}
-
-fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,8 +13,3 @@
 
 pub mod delivery;
 pub mod tables;
-
-/// Shared state stays usable when a task has panicked.
-fn locked<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

@@ -4,10 +4,11 @@
 //! so a reader asks all of them.
 
 use futures_util::future::join_all;
+use handle::locked;
 use kit::Peers;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Every measurement is kept for an hour. For a day, the highest of every five minutes is kept.
@@ -120,8 +121,4 @@ fn push(points: &mut VecDeque<Point>, (at_ms, lag): Point, kept_ms: u64) {
         Some(last) => last.1 = last.1.max(lag),
         None => points.push_back((at_ms, lag)),
     }
-}
-
-fn locked(measured: &Mutex<Measured>) -> MutexGuard<'_, Measured> {
-    measured.lock().unwrap_or_else(PoisonError::into_inner)
 }

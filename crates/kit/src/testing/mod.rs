@@ -10,6 +10,7 @@ pub use users::TestUsers;
 
 use crate::{Connection, Context, Service, SettingKind, Settings};
 use handle::db::{Database, Memory};
+use handle::locked;
 use handle::peers::{Network, Node};
 use host::TestHost;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -63,8 +64,4 @@ pub fn connection() -> Connection {
         tls: false,
         client: Default::default(),
     }
-}
-
-fn locked<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }

@@ -6,10 +6,11 @@
 
 use super::{Post, Report};
 use base::ShardId;
+use handle::locked;
 use node::Input;
 use std::io;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::disk::Disk;
@@ -95,10 +96,6 @@ fn thread_of(shard: ShardId) -> usize {
 
 fn fault(error: io::Error) -> String {
     format!("segment files: {error}")
-}
-
-fn locked(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
-    progress.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Serves jobs until the node is gone. What is not synced by then is in the log.

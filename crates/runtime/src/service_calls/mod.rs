@@ -26,10 +26,11 @@ pub(crate) use socket::Detached;
 
 use crate::cluster::{Cluster, Command};
 use base::{Bytes, NodeId};
+use handle::locked;
 use handle::peers::{CallError, Handler};
 use outgoing::Outgoing;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -122,8 +123,4 @@ const HANDLER_FAILED: &str = "the handler panicked, or its node is stopping";
 
 fn no_handler(service: &str) -> String {
     format!("the service {service} takes no calls on that node; is it starting, or older?")
-}
-
-fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,7 +6,6 @@
 
 use super::catalog::{Extent, Pack, Segment};
 use super::collections::{self, Collections, Cutter};
-use super::locked;
 use super::packs::{Class, Frames, Packs};
 use super::store::Archive;
 use crate::backup::file::{Key, Part, SLICE};
@@ -14,6 +13,7 @@ use crate::backup::keys::Block;
 use crate::backup::snapshot_read::place;
 use base::Bytes;
 use kit::cli::report::Failed;
+use kit::handle::locked;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
 

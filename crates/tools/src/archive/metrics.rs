@@ -1,7 +1,7 @@
 //! What `archive run --metrics` tells Prometheus.
 
-use super::locked;
 use kit::cli::report::{Exit, Failed};
+use kit::handle::locked;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};

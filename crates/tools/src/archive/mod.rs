@@ -54,7 +54,6 @@ use jiff::Timestamp;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Copy the cluster to an archive, and keep adding what changes
@@ -181,9 +180,4 @@ fn parse_time(text: &str) -> Result<u64, String> {
 fn show_time(unix_ms: u64) -> String {
     let time = Timestamp::from_millisecond(unix_ms.cast_signed());
     format!("{:.3}", time.unwrap_or(Timestamp::MAX))
-}
-
-/// Shared state stays usable when a thread has panicked.
-fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,7 +5,6 @@
 
 use super::archiver::{Archiver, Prepared, Settings};
 use super::frames::{Secret, is_damage};
-use super::locked;
 use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::scrub::Scrub;
@@ -21,6 +20,7 @@ use cmdline::Done;
 use cmdline::signals::{self, Hangups};
 use kit::cli::report::{Exit, Failed, print, put, say};
 use kit::cli::units::{duration, size};
+use kit::handle::locked;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex};

@@ -3,8 +3,9 @@
 use super::transact;
 use client::{Client, Command};
 use kit::cli::report::Failed;
+use kit::handle::locked;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -104,8 +105,4 @@ impl Renewer {
             Ok(())
         })
     }
-}
-
-fn locked(held: &Mutex<Held>) -> MutexGuard<'_, Held> {
-    held.lock().unwrap_or_else(PoisonError::into_inner)
 }

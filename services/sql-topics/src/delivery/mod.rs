@@ -16,13 +16,13 @@ mod stored;
 mod transfer;
 mod worker;
 
-use crate::locked;
 use bytes::Bytes;
 use futures_util::future::{Either, join, join_all, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use handle::db::log::LogId;
 use handle::db::{self, Database};
+use handle::locked;
 use handle::peers::Peers;
 use kit::backup::{Producer, Snapshot};
 use kit::cli::report::Failed;

@@ -18,10 +18,10 @@
 
 use super::stored::{Cursor, decode_message};
 use super::worker::{Message, STEP_BYTES, Worker, overtaken, take_step};
-use crate::locked;
 use futures_util::future::select;
 use handle::db::log::{LogId, Producer, Rejection};
 use handle::db::{self, Database, Transaction};
+use handle::locked;
 use sql_store::Position;
 use std::convert::Infallible;
 use std::future::poll_fn;

@@ -2,9 +2,9 @@
 
 use super::stored::{Cursor, Destination};
 use super::{Delivery, TICK, release, transfer};
-use crate::locked;
 use bytes::Bytes;
 use handle::db::log::LogId;
+use handle::locked;
 use sql_store::{Position, Queue, QueueWatch};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};

@@ -25,9 +25,9 @@ pub use client::Client;
 pub use definition::offsets_table;
 
 use crate::delivery::Delivery;
-use crate::locked;
 use errors::{schema_error, topic_error};
 use handle::Pending;
+use handle::locked;
 use schemas::Decoder;
 use sql_query::schema::{Table, TableKind};
 use sql_types::Result;
