@@ -5,9 +5,10 @@
 //! time of a snapshot in between, so the backup keeps it. A restored log knows no producers, and
 //! would take it a second time. So the restore notes each such batch in a row, which the sender reads.
 
-use crate::Result;
 use crate::catalog::encode_row;
 use crate::compaction::CHECKPOINTS;
+use crate::records::{Batch, Compression, Producer};
+use crate::{Record, Result};
 use base::codec::DecodeError;
 use bytes::Bytes;
 use handle::db::Database;
@@ -26,6 +27,19 @@ pub struct Round {
 }
 
 impl Round {
+    /// A sender's id, from a random number. Kafka's producers count theirs from 0, so it lies in the
+    /// upper half of the positive ones.
+    pub fn producer_id(random: u64) -> u64 {
+        1 << 62 | random >> 2
+    }
+
+    /// Its batch, which a log takes only once.
+    pub fn batch(self, epoch: i16, records: &[Record]) -> Batch {
+        let (id, sequence) = (self.producer.cast_signed(), self.sequence.cast_signed());
+        Batch::encode(records, Compression::None)
+            .produced_by(Producer { id, epoch, sequence }, false)
+    }
+
     /// Whether a restore has put it into this partition.
     pub async fn is_restored(self, db: &Database, log: LogId) -> Result<bool> {
         Ok(db.get(&CHECKPOINTS, self.key(log)).await?.is_some())

@@ -24,7 +24,6 @@ use sql_types::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use topics::records::{Batch, Compression, Producer};
 use topics::{Record, Round, Topic};
 
 /// A round takes records up to this size, and at least one.
@@ -74,7 +73,7 @@ impl Progress {
     pub fn of_snapshot(feed: &Changefeed, topic: &Topic) -> Progress {
         let (generation, epoch) =
             (feed.snapshots_begun >> 15, feed.snapshots_begun as i16 & i16::MAX);
-        let producer = 1 << 62 | ((feed.id >> 2) ^ generation) as i64;
+        let producer = Round::producer_id(feed.id).cast_signed() ^ generation as i64;
         Progress { producer, epoch, topic: describe(topic), ..Progress::default() }
     }
 
@@ -86,7 +85,7 @@ impl Progress {
 
     /// Goes on as a producer that the topic does not know yet.
     pub fn renew_producer(&mut self, feeds: &Changefeeds, topic: &Topic) {
-        self.producer = 1 << 62 | (feeds.db.random() >> 2) as i64;
+        self.producer = Round::producer_id(feeds.db.random()).cast_signed();
         self.sequences.clear();
         // A round that some partitions have must keep its spread.
         if self.restored.is_empty() || self.topic.0 != describe(topic).0 {
@@ -250,9 +249,9 @@ pub async fn append(
     batches.retain(|index, _| !progress.restored.contains(index));
     let appends = batches.iter().map(|(index, records)| {
         let next = sequences.entry(*index).or_default();
-        let producer = Producer { id: *producer, epoch: *epoch, sequence: *next as i32 };
+        let round = Round { producer: producer.cast_unsigned(), sequence: *next };
         *next = (*next + records.len() as u32) & SEQUENCE_MAX;
-        let batch = Batch::encode(records, Compression::None).produced_by(producer, false);
+        let batch = round.batch(*epoch, records);
         async move { feeds.topics.partition(topic, *index)?.append(batch, None).await }
     });
     for result in join_all(Vec::from_iter(appends)).await {

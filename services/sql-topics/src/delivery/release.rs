@@ -31,7 +31,7 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::Notify;
 use topics::commits::{self, Deleted, Stamp};
-use topics::{Error, Partition, Result};
+use topics::{Error, Partition, Result, Round};
 
 /// How long the cursor waits for further messages before it is stored, unless a reader needs it.
 const LINGER: Duration = Duration::from_millis(250);
@@ -257,9 +257,8 @@ impl Release<'_> {
         Ok(next)
     }
 
-    /// Kafka's producers count their ids from 0, so this lies in the upper half of the positive ones.
     fn new_producer(&self) -> u64 {
-        1 << 62 | self.worker.delivery.db().random() >> 2
+        Round::producer_id(self.worker.delivery.db().random())
     }
 }
 

@@ -14,7 +14,6 @@
 use super::rows::{self, BUCKET, Clock, Timer};
 use super::{Decision, Held, State, Waiting};
 use crate::catalog::{decode_row, encode_row};
-use crate::records::{Batch, Compression, Producer};
 use crate::{Error, Partition, Result, Round};
 use bytes::Bytes;
 use handle::db::Transaction;
@@ -126,9 +125,7 @@ impl Held {
                 false => Ok(()),
             };
         };
-        let (id, sequence) = (release.producer.cast_signed(), release.sequence.cast_signed());
-        let batch = Batch::encode(&records, Compression::None);
-        let batch = batch.produced_by(Producer { id, epoch: 0, sequence }, false);
+        let batch = release.round().batch(0, &records);
         let sequence = release.sequence + batch.record_count();
         match to.append_checked(batch, None).await {
             Ok(_) => {}
@@ -166,10 +163,8 @@ impl Held {
         self.db().transact(replace).await
     }
 
-    /// Kafka's producers count their ids from 0, so these lie in the upper half of the positive
-    /// ones.
     fn new_producer(&self, batch: Vec<Timer>) -> Release {
-        Release { producer: 1 << 62 | self.random_id() as u64 >> 2, sequence: 0, batch }
+        Release { producer: Round::producer_id(self.random_id() as u64), sequence: 0, batch }
     }
 }
 
