@@ -142,6 +142,11 @@ impl Partition {
             .and_then(|()| self.change(now_ms, write, effects));
         self.expire(now_ms, effects);
         if self.header != before {
+            let Header { start, end, .. } = self.header;
+            assert!(
+                before.start <= start && before.end <= end,
+                "{before:?} fell to {start}..{end}"
+            );
             effects.put(Table::Header, 0, &self.header);
         }
         match outcome {
@@ -319,6 +324,8 @@ impl Partition {
         }
         self.header.generation += 1;
         old.iter().for_each(|block| self.blocks.remove(block.from, effects));
+        let next = self.blocks.starting_at(span.from).next();
+        assert!(next.is_none_or(|it| span.until <= it.from), "{next:?} overlaps a rewritten span");
         let kept = |marker| span.batches.binary_search_by_key(&marker, |it| it.offset).is_ok();
         self.producers.forget_aborts(span.from..span.until, kept, effects);
         if !span.batches.is_empty() {

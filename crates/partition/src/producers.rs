@@ -126,6 +126,9 @@ impl Producers {
     /// Notes a batch that [`Producers::check`] has allowed.
     pub fn appended(&mut self, now_ms: u64, by: &Producer, sent: Sent, effects: &mut Effects) {
         let mut state = self.take(by.id, by.epoch);
+        assert_eq!(state.epoch, by.epoch, "a fenced producer has appended");
+        let continues = state.open.is_none_or(|open| Some(open.transaction) == by.transaction);
+        assert!(continues, "{by:?} has appended outside its open transaction");
         if state.recent.len() == RECENT_BATCHES {
             state.recent.remove(0);
         }
@@ -149,6 +152,7 @@ impl Producers {
         let epoch = state.epoch;
         self.put(now_ms, marker.producer, state, effects);
         let Open { transaction, first } = open?;
+        assert!(first < offset, "a marker at {offset} precedes its transaction at {first}");
         // The coordinator has moved on without committing an older transaction here.
         let commit = marker.commit && transaction == marker.transaction;
         if !commit {
@@ -178,7 +182,8 @@ impl Producers {
         while let Some(&(used_ms, id)) = self.idle.first()
             && (self.idle.len() > PRODUCERS_MAX || used_ms + IDLE_MS_MAX < now_ms)
         {
-            self.take(id, 0);
+            let open = self.take(id, 0).open;
+            assert_eq!(open, None, "producer {id} is forgotten within a transaction");
             effects.delete(Table::Producers, id);
             greatest = greatest.max(Some(id));
         }

@@ -100,6 +100,7 @@ impl Row {
     }
 
     pub fn encode(&self) -> Bytes {
+        assert_eq!(self.nodes.len(), self.redundancy.slots(), "{self:?} could not be read back");
         let mut out = Writer::new();
         out.u8(FORMAT);
         out.varint(self.references);

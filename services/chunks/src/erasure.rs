@@ -42,6 +42,7 @@ pub fn recover(
 }
 
 fn with_parity(redundancy: Redundancy, mut data: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
+    assert_eq!(data.len(), redundancy.data(), "the parity would be that of another code");
     let parity = reed_solomon_simd::encode(data.len(), redundancy.slots() - data.len(), &data);
     data.extend(parity.map_err(failed)?.into_iter().map(Bytes::from));
     Ok(data)

@@ -385,6 +385,7 @@ impl OpenVolume {
         let mut synced = locked(&self.synced);
         if synced.ok_or_else(|| io::Error::other("an earlier sync of the volume failed"))? < end {
             let appended = self.appended.load(SeqCst);
+            assert!(end <= appended, "byte {end} would count as durable before it is written");
             *synced = None;
             self.file.sync()?;
             *synced = Some(appended);
