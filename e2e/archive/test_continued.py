@@ -80,7 +80,7 @@ def test_keys(saved):
     assert keys.mget(range(1, COUNT)) == [value(n, KEY_BYTES) for n in range(1, COUNT)]
     # The finished restore has left no position.
     cluster.run("restore", backup, *only, code=5)
-    # It begins anew if what it had stored is gone.
+    # It starts over if what it had stored is gone.
     only = ["--only=keys:sorted", "--as=1"]
     cluster.run("restore", "-", *only, input=until(COUNT - 1), code=1)
     cluster.redis(1).flushdb()

@@ -23,7 +23,7 @@ class Element:
         except RuntimeError as error:
             if "stale element" not in str(error):
                 raise
-        # The page was drawn anew just now; a hand would come later.
+        # The page was drawn again just now; a hand would come later.
         self.name = self.browser.until("the same element again", self.look)
         return self._do(verb, **given)
 

@@ -1,4 +1,4 @@
-"""A node's three doors, spoken to without a library that would retry or reword an answer."""
+"""A node's three listeners, spoken to without a library that would retry or reword an answer."""
 
 from __future__ import annotations
 

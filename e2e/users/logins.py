@@ -1,4 +1,4 @@
-"""Who comes in by which door, and what the audit log says of it.
+"""Who comes in by which protocol, and what the audit log says of it.
 
     python logins.py NODE optional|exposed|required|configured
 
@@ -63,18 +63,18 @@ def audited(node: Node) -> None:
         node.ask("POST /v1/redis?db=3", basic("alice"), ["DEL", name])
         node.ask("POST /v1/tree", basic("alice"), {"set": f"/{name}", "data": "a-value"})
         node.ask(f"GET /v1/ids/{name}", basic("alice"))
-        for door, command, bucket, about in [
+        for protocol, command, bucket, about in [
             ("resp", "set", "0", name),
             ("zookeeper", "create", None, f"/{name}"),
             ("http", "del", "3", name),
             ("http", "setData", None, "/app") if allowed else ("http", "underpin.tree", "0", "/other"),
             ("http", "id.next", "0", name),
         ]:
-            line = node.noted(door=door, command=command, bucket=bucket, about=[about])
+            line = node.noted(door=protocol, command=command, bucket=bucket, about=[about])
             assert (line["user"], line["allowed"]) == ("alice", allowed), line
-    for door in ("resp", "http", "zookeeper"):
-        node.noted(door=door, command="auth", user="root", allowed=False)
-        node.noted(door=door, command="auth", user="alice", allowed=True)
+    for protocol in ("resp", "http", "zookeeper"):
+        node.noted(door=protocol, command="auth", user="root", allowed=False)
+        node.noted(door=protocol, command="auth", user="alice", allowed=True)
     assert "a-value" not in node.audit() and password("") not in node.audit()
 
 
@@ -129,7 +129,7 @@ def exposed(node: Node) -> None:
 
 
 def required(node: Node) -> None:
-    """They reach all doors, and users alone guard these."""
+    """They reach all protocols, and users alone guard these."""
     conn = Resp(node.resp)
     assert is_error(conn("GET", "app"), "NOAUTH")
     assert is_error(conn("AUTH", "default", "anything"), "WRONGPASS")

@@ -1,4 +1,4 @@
-"""Every door, operation and role: what the rules allow is let through, and all else is refused.
+"""Every listener, operation and role: what the rules allow is let through, and all else is refused.
 
     python matrix.py NODE PORT-OF-A-REDIS
 

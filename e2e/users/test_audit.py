@@ -149,7 +149,7 @@ def test_changes_of_definitions_are_audited_and_writes_if_the_setting_asks():
     sender.shutdown()
     NODE.ask("DELETE /v1/consumer-groups/billing", basic("bob"))
 
-    for door, command, about, is_write in [
+    for protocol, command, about, is_write in [
         ("sql", "create", "shop.t", False),
         ("sql", "index", "shop.t", False),
         ("files", "manage", "photos/", False),
@@ -159,8 +159,8 @@ def test_changes_of_definitions_are_audited_and_writes_if_the_setting_asks():
         *[("files", command, "photos/cat", True) for command in ("write", "delete")],
         *[("topics", "write", topic, True) for topic in ("by-http", "by-rocketmq")],
     ]:
-        found = lines(door=door, command=command, about=[about], allowed=True)
-        assert len(found) == (AUDITS_WRITES or not is_write), (door, command, found)
+        found = lines(door=protocol, command=command, about=[about], allowed=True)
+        assert len(found) == (AUDITS_WRITES or not is_write), (protocol, command, found)
     # The client decides how many requests its records take.
     assert bool(lines(command="write", about=["by-kafka"], user="ada")) == AUDITS_WRITES
     assert lines(command="auth", user="ada", about=["kafka"], allowed=True)

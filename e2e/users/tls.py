@@ -1,4 +1,4 @@
-"""TLS on all three doors, by redis-py, Python's HTTPS and kazoo.
+"""TLS on all three listeners, by redis-py, Python's HTTPS and kazoo.
 
     python tls.py NODE FIRST-OF-THREE-PORTS
 
@@ -24,12 +24,12 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 
 node = Node.of(sys.argv[1])
-RESP, HTTP, TREE = PORTS = [int(sys.argv[2]) + door for door in range(3)]
+RESP, HTTP, TREE = PORTS = [int(sys.argv[2]) + listener for listener in range(3)]
 CA, ALICE, SERVER = "certs/ca.pem", "certs/alice", "certs/localhost"
 # An address of this machine that is not the node's own.
 ELSEWHERE = "127.0.0.7"
 FIRST_WORDS = {RESP: b"PING\r\n", HTTP: b"GET / HTTP/1.0\r\n\r\n", TREE: b"ruok"}
-# Clients that a door lets shake hands at a time.
+# Clients that a listener lets shake hands at a time.
 LOBBY = 256
 
 

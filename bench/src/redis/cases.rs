@@ -54,7 +54,7 @@ const KEYS: usize = 100_000;
 /// Requests of the first attempt, from whose rate the length of the real one is estimated.
 const TRIAL_REQUESTS: usize = 20_000;
 
-/// Counts what somebody does, and begins anew after a while.
+/// Counts what somebody does, and starts over after a while.
 const SCRIPT: &str = "local count = redis.call('INCR', KEYS[1])
 if count == 1 then
   redis.call('PEXPIRE', KEYS[1], ARGV[1])

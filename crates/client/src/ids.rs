@@ -44,13 +44,13 @@ pub struct Ids {
 /// A thread that asks for more while ids are made. It ends with its [`Ids`].
 #[derive(Debug)]
 struct Helper {
-    wishes: Sender<Refill>,
+    refills: Sender<Refill>,
     answers: Receiver<Result<Answer, Error>>,
     /// An answer is under way.
     asked: bool,
 }
 
-/// What came of a wish.
+/// What came of a refill.
 #[derive(Debug)]
 enum Answer {
     Supply(Supply),
@@ -109,11 +109,11 @@ impl Ids {
             let now = self.now();
             match self.take(now, count) {
                 Ok(run) => {
-                    self.wish(now);
+                    self.request_refill(now);
                     return Ok(run);
                 }
                 Err(Short::Stock) => {
-                    self.wish(now);
+                    self.request_refill(now);
                     self.hear(Some(deadline))?;
                 }
                 Err(Short::Clock { ms }) => {
@@ -142,17 +142,17 @@ impl Ids {
     }
 
     /// Has more asked for, if the stock runs low and nobody asks yet.
-    fn wish(&mut self, now: Mono) {
-        let wish = self.stock.as_ref().map_or(Some(Refill::FIRST), |stock| stock.refill(now));
-        let Some(wish) = wish else { return };
+    fn request_refill(&mut self, now: Mono) {
+        let refill = self.stock.as_ref().map_or(Some(Refill::FIRST), |stock| stock.refill(now));
+        let Some(refill) = refill else { return };
         let (options, namespace) = (&self.options, &self.namespace);
         let helper = self.helper.get_or_insert_with(|| Helper::start(options, namespace));
         if !helper.asked {
-            helper.asked = helper.wishes.send(wish).is_ok();
+            helper.asked = helper.refills.send(refill).is_ok();
         }
     }
 
-    /// Takes in what came of a wish, and waits for it if there is a deadline.
+    /// Takes in what came of a refill, and waits for it if there is a deadline.
     fn hear(&mut self, deadline: Option<Instant>) -> Result<(), Error> {
         let Some(helper) = self.helper.as_mut().filter(|helper| helper.asked) else {
             return Ok(());
@@ -171,7 +171,7 @@ impl Ids {
             Err(RecvTimeoutError::Timeout) => {
                 return Err(Error::NotDone { tried: Vec::new(), timeout: true });
             }
-            Err(RecvTimeoutError::Disconnected) => unreachable!("the helper outlives its wishes"),
+            Err(RecvTimeoutError::Disconnected) => unreachable!("the helper outlives its refills"),
         };
         helper.asked = false;
         match answer {
@@ -207,25 +207,25 @@ impl Ids {
 
 impl Helper {
     fn start(options: &Options, namespace: &Bytes) -> Helper {
-        let (wishes, asked) = channel::<Refill>();
+        let (refills, asked) = channel::<Refill>();
         let (answer, answers) = channel();
         let (mut client, namespace) = (Client::new(options.clone()), namespace.clone());
         spawn(move || {
-            for wish in asked {
-                if answer.send(ask(&mut client, &namespace, wish)).is_err() {
+            for refill in asked {
+                if answer.send(ask(&mut client, &namespace, refill)).is_err() {
                     return;
                 }
             }
         });
-        Helper { wishes, answers, asked: false }
+        Helper { refills, answers, asked: false }
     }
 }
 
 /// Asks the cluster for what a stock needs. What is lost on the way leaves a gap, so asking again does no
 /// harm.
-fn ask(client: &mut Client, namespace: &Bytes, wish: Refill) -> Result<Answer, Error> {
-    let mut words = vec!["ID.SUPPLY".into(), namespace.clone(), wish.count.to_string().into()];
-    if let Some((worker, fence)) = wish.held {
+fn ask(client: &mut Client, namespace: &Bytes, refill: Refill) -> Result<Answer, Error> {
+    let mut words = vec!["ID.SUPPLY".into(), namespace.clone(), refill.count.to_string().into()];
+    if let Some((worker, fence)) = refill.held {
         words.extend([worker.to_string().into(), fence.to_string().into()]);
     }
     match client.call(&Command::repeatable(words)) {
@@ -235,7 +235,7 @@ fn ask(client: &mut Client, namespace: &Bytes, wish: Refill) -> Result<Answer, E
         // It is there from the first id on that any node made of it.
         Err(error) if error.code() == Some(ErrorCode::NoNamespace) && namespace == DEFAULT => {
             client.call(&Command::repeatable(["ID.NEXT"])).map_err(certain)?;
-            ask(client, namespace, wish)
+            ask(client, namespace, refill)
         }
         Err(error) => Err(certain(error)),
     }

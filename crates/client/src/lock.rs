@@ -8,11 +8,11 @@
 //!
 //! ```no_run
 //! use std::time::Duration;
-//! use underpin_client::{Lock, Options, Wish};
+//! use underpin_client::{Lock, LockOptions, Options};
 //!
 //! let options = Options::new(["127.0.0.1:6379"]);
-//! let wish = Wish { lease: Duration::from_secs(10), wait: Duration::from_secs(60), shared: false };
-//! if let Some(lock) = Lock::acquire(&options, "reports", &wish)? {
+//! let wait = LockOptions { wait: Duration::from_secs(60), ..LockOptions::default() };
+//! if let Some(lock) = Lock::acquire(&options, "reports", &wait)? {
 //!     println!("mine, with fence {}", lock.fence());
 //!     lock.release()?;
 //! }
@@ -27,9 +27,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-/// What somebody wants of a lock.
+/// How a lock is acquired.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wish {
+pub struct LockOptions {
     /// How long the lock stays held after the holder was last heard of. Default 10 s: longer than an
     /// election, and than most pauses.
     pub lease: Duration,
@@ -39,9 +39,13 @@ pub struct Wish {
     pub shared: bool,
 }
 
-impl Default for Wish {
-    fn default() -> Wish {
-        Wish { lease: Duration::from_secs(10), wait: Duration::ZERO, shared: false }
+/// The earlier name of [`LockOptions`].
+#[doc(hidden)]
+pub type Wish = LockOptions;
+
+impl Default for LockOptions {
+    fn default() -> LockOptions {
+        LockOptions { lease: Duration::from_secs(10), wait: Duration::ZERO, shared: false }
     }
 }
 
@@ -50,19 +54,19 @@ impl Default for Wish {
 pub struct Lock {
     claim: Claim,
     fence: u64,
-    held: Arc<Held>,
+    expiry: Arc<Expiry>,
     renewal: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 /// What the thread that renews the lease and the holder both know.
 #[derive(Debug)]
-struct Held {
+struct Expiry {
     /// Until then nobody else has the lock.
     until: Mutex<Instant>,
     lost: AtomicBool,
 }
 
-impl Held {
+impl Expiry {
     fn until(&self) -> Instant {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -78,15 +82,20 @@ impl Held {
 
 impl Lock {
     /// Stands in line for the lock `name`; `None` if it was not its turn in time.
-    pub fn acquire(options: &Options, name: &str, wish: &Wish) -> Result<Option<Lock>, Error> {
-        let mut claim = Claim::new(options, name, wish.lease);
-        if wish.shared {
+    pub fn acquire(
+        options: &Options,
+        name: &str,
+        how: &LockOptions,
+    ) -> Result<Option<Lock>, Error> {
+        let mut claim = Claim::new(options, name, how.lease);
+        if how.shared {
             claim = claim.shared();
         }
-        let Some(grant) = claim.acquire(wish.wait)? else { return Ok(None) };
-        let held = Arc::new(Held { until: Mutex::new(grant.until), lost: AtomicBool::new(false) });
-        let renewal = Some(keep(claim.again(wish.lease / 3), wish.lease, &held));
-        Ok(Some(Lock { claim, fence: grant.fence, held, renewal }))
+        let Some(grant) = claim.acquire(how.wait)? else { return Ok(None) };
+        let expiry =
+            Arc::new(Expiry { until: Mutex::new(grant.until), lost: AtomicBool::new(false) });
+        let renewal = Some(keep(claim.again(how.lease / 3), how.lease, &expiry));
+        Ok(Some(Lock { claim, fence: grant.fence, expiry, renewal }))
     }
 
     /// The number of this grant: later ones have higher ones, for ever.
@@ -96,14 +105,14 @@ impl Lock {
 
     /// Whether another one may have the lock by now.
     pub fn is_lost(&self) -> bool {
-        self.held.is_lost()
+        self.expiry.is_lost()
     }
 
     /// For how long nobody else can have it, even if this program stopped now.
     pub fn remaining(&self) -> Duration {
         match self.is_lost() {
             true => Duration::ZERO,
-            false => self.held.until().saturating_duration_since(Instant::now()),
+            false => self.expiry.until().saturating_duration_since(Instant::now()),
         }
     }
 
@@ -128,19 +137,19 @@ impl Drop for Lock {
 }
 
 /// Renews the lease three times in its time, until the sender goes.
-fn keep(mut claim: Claim, lease: Duration, held: &Arc<Held>) -> (Sender<()>, JoinHandle<()>) {
+fn keep(mut claim: Claim, lease: Duration, expiry: &Arc<Expiry>) -> (Sender<()>, JoinHandle<()>) {
     let (stop, stopped) = channel();
-    let held = Arc::clone(held);
+    let expiry = Arc::clone(expiry);
     let thread = spawn(move || {
         while stopped.recv_timeout(lease / 3) == Err(RecvTimeoutError::Timeout) {
             match claim.renew() {
-                Ok(Some(until)) => held.renewed(until),
-                Ok(None) => held.lost.store(true, Ordering::Relaxed),
+                Ok(Some(until)) => expiry.renewed(until),
+                Ok(None) => expiry.lost.store(true, Ordering::Relaxed),
                 // It is tried again, and lost by the clock if it never works.
                 Err(_) => {}
             }
-            if held.is_lost() {
-                held.lost.store(true, Ordering::Relaxed);
+            if expiry.is_lost() {
+                expiry.lost.store(true, Ordering::Relaxed);
                 return;
             }
         }

@@ -66,7 +66,7 @@ impl Watcher {
         let end = Instant::now().checked_add(most);
         loop {
             let left = end.map_or(ROUND, |end| end.saturating_duration_since(Instant::now()));
-            // First it learns where it begins, or it would begin anew if this node died.
+            // First it learns where it begins, or it would start over if this node died.
             let left = if self.version.is_some() { left.min(ROUND) } else { Duration::ZERO };
             let command = self.keys.command(self.version.as_deref(), left);
             let answer = self.client.call_within(self.timeout + left, &command)?;

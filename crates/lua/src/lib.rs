@@ -41,7 +41,7 @@
 //! - `collectgarbage` does nothing but count.
 //! - An answer may hold tables 200 levels deep, not 7995.
 //! - A library's variables last as long as the engine keeps the library: on another node, or after
-//!   a restart, they start anew, as after a restart of Redis.
+//!   a restart, they start over, as after a restart of Redis.
 //!
 //! `math.random` goes on from run to run, as it does in Redis 7, and starts with the same numbers in
 //! each new engine. A script that draws ids should seed it, there and here.

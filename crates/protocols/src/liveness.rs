@@ -7,7 +7,7 @@
 //!
 //! Node A asks every 100 ms: "I am alive; support me". Node B answers: "you have my support for
 //! 600 ms, under epoch 7". As long as A keeps asking, the epoch stays the same and its end moves on.
-//! When A falls silent, B's support lapses; when A comes back it gets support anew, under epoch 8,
+//! When A falls silent, B's support lapses; when A comes back it gets support again, under epoch 8,
 //! so that nobody takes the new support for the old one, in whose pause anything may have happened.
 //!
 //! ```text
@@ -386,7 +386,7 @@ impl Liveness {
         self.peers.entry(from).or_default().heard = Some(Heard { wall, at: now });
     }
 
-    /// Extends the support for this boot of `to`, or begins it anew under an epoch of its own.
+    /// Extends the support for this boot of `to`, or begins it again under an epoch of its own.
     fn grant(&mut self, to: NodeId, boot: u64, now: Mono) -> SupportEpoch {
         let until = Mono(now.0 + self.options.support_ns);
         let peer = self.peers.entry(to).or_default();

@@ -67,11 +67,11 @@ pub(crate) struct Ledger {
     waiting: usize,
     by_listener: BTreeMap<&'static str, usize>,
     by_user: BTreeMap<Vec<u8>, usize>,
-    holders: BTreeMap<u64, Holder>,
+    accounts: BTreeMap<u64, Account>,
     out_of_memory: u64,
 }
 
-struct Holder {
+struct Account {
     request: Arc<State>,
     bytes: usize,
     is_anonymous: bool,
@@ -88,7 +88,7 @@ enum Victims<'a> {
     /// Only those of this user.
     Own(&'a [u8]),
     /// Anonymous ones, and those of the users who hold at least so many bytes.
-    Holding(usize),
+    OfUser(usize),
 }
 
 /// Why a charge does not fit.
@@ -342,7 +342,7 @@ impl Ledger {
             waiting: 0,
             by_listener: BTreeMap::new(),
             by_user: BTreeMap::new(),
-            holders: BTreeMap::new(),
+            accounts: BTreeMap::new(),
             out_of_memory: 0,
         }
     }
@@ -367,7 +367,7 @@ impl Ledger {
         if wanted > most {
             return Err(Shortage::Always);
         }
-        let had = self.holders.get(&request.id).map_or(0, |it| it.bytes);
+        let had = self.accounts.get(&request.id).map_or(0, |it| it.bytes);
         let more = wanted.saturating_sub(had);
         let own = *self.by_listener.entry(listener).or_default() + more;
         // Otherwise anonymous clients of one listener could keep out those of all others.
@@ -386,7 +386,7 @@ impl Ledger {
             let victims = match request.user.get() {
                 Some(user) if exceeds_share && free.is_some() => Some(Victims::Own(user)),
                 _ if free.is_some() => None,
-                Some(_) => Some(Victims::Holding(of_user)),
+                Some(_) => Some(Victims::OfUser(of_user)),
                 None => Some(Victims::Anonymous),
             };
             if let Some(victims) = victims {
@@ -404,24 +404,22 @@ impl Ledger {
 
     /// Interrupts all stalled answers, and a request that is much larger, or anonymous and slow.
     fn make_room(&mut self, asker: u64, wanted: usize, victims: Victims) -> Shortage {
-        let candidates = self.holders.values().filter(|it| match victims {
+        let candidates = self.accounts.values().filter(|it| match victims {
             Victims::Anonymous => it.is_anonymous,
             Victims::Own(user) => it.request.user.get().is_some_and(|own| own == user),
-            Victims::Holding(_) => true,
+            Victims::OfUser(_) => true,
         });
-        let is_stalled = |it: &&Holder| {
+        let is_stalled = |it: &&Account| {
             it.request.is_answering.load(Relaxed) && it.changed_at.elapsed() > STALLED
         };
-        for holder in candidates.clone().filter(is_stalled) {
-            holder.request.interrupt(Interrupt::OutOfMemory);
+        for account in candidates.clone().filter(is_stalled) {
+            account.request.interrupt(Interrupt::OutOfMemory);
         }
-        let gives_way = |it: &&Holder| {
+        let gives_way = |it: &&Account| {
             it.bytes > 2 * wanted || it.is_anonymous && it.request.began.elapsed() > ANONYMOUS_TIME
         };
-        let is_spared = |it: &&Holder| match victims {
-            Victims::Holding(bytes) => {
-                !it.is_anonymous && self.held_by_user_of(&it.request) < bytes
-            }
+        let is_spared = |it: &&Account| match victims {
+            Victims::OfUser(bytes) => !it.is_anonymous && self.held_by_user_of(&it.request) < bytes,
             Victims::Anonymous | Victims::Own(_) => false,
         };
         let candidates =
@@ -429,7 +427,7 @@ impl Ledger {
         // One that is slow to end must not protect the others.
         let is_slow = |at: Instant| at.elapsed() > WAIT_STEP * (WAIT_STEPS / 2);
         let largest = candidates
-            .map(|it| (it.bytes, it.request.main_holder()))
+            .map(|it| (it.bytes, it.request.main_owner()))
             .filter(|(_, request)| !request.interrupted_at().is_some_and(is_slow))
             .max_by_key(|(bytes, _)| *bytes);
         if let Some((_, request)) = largest.filter(|(_, it)| it.interruption().is_none()) {
@@ -443,7 +441,7 @@ impl Ledger {
     fn settle(&mut self, request: &Arc<State>) {
         let held = self.by_listener.entry(request.client.listener).or_default();
         let (user, mut before) = (request.user.get(), 0);
-        if let Some(old) = self.holders.remove(&request.id) {
+        if let Some(old) = self.accounts.remove(&request.id) {
             *held -= old.bytes;
             self.anonymous -= if old.is_anonymous { old.bytes } else { 0 };
             before = if old.is_anonymous { 0 } else { old.bytes };
@@ -460,13 +458,13 @@ impl Ledger {
             let is_anonymous = user.is_none();
             *held += bytes;
             self.anonymous += if is_anonymous { bytes } else { 0 };
-            let holder = Holder {
+            let account = Account {
                 request: Arc::clone(request),
                 bytes,
                 is_anonymous,
                 changed_at: Instant::now(),
             };
-            self.holders.insert(request.id, holder);
+            self.accounts.insert(request.id, account);
         }
     }
 }
@@ -486,7 +484,7 @@ fn an_answer_that_has_stalled_gives_way_to_a_larger_request() {
         request.begin_answer();
         charge
     });
-    locked(&node.0.ledger).holders.values_mut().next().unwrap().changed_at -= 2 * STALLED;
+    locked(&node.0.ledger).accounts.values_mut().next().unwrap().changed_at -= 2 * STALLED;
     assert!(larger.charge().try_grow(4 << 20).is_err());
     let interruptions = [stalled, recent].map(|request| request.interruption());
     assert_eq!(interruptions, [Some(Interrupt::OutOfMemory), None]);

@@ -221,13 +221,13 @@ impl Request {
 }
 
 impl State {
-    /// Whom the ledger knows as the holder of this request's charges.
+    /// Whom the ledger knows as the owner of this request's charges.
     pub fn payer(self: &Arc<State>) -> &Arc<State> {
         self.account.as_ref().unwrap_or(self)
     }
 
-    /// What must end to free most of this holder's memory: itself, or its session's request.
-    pub fn main_holder(self: &Arc<State>) -> Arc<State> {
+    /// What must end to free most of this owner's memory: itself, or its session's request.
+    pub fn main_owner(self: &Arc<State>) -> Arc<State> {
         let holds_most = |request: &Arc<State>| {
             let is_running = !request.has_ended.load(Relaxed);
             is_running && 2 * request.charged_bytes.load(Relaxed) > self.charged_bytes.load(Relaxed)

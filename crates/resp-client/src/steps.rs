@@ -26,7 +26,7 @@ pub trait Ask {
     fn ask(&mut self, commands: &[Command]) -> impl Future<Output = Result<Answers, Error>> + Send;
     /// What [`get`] has found so far.
     fn known(&mut self) -> &mut Values;
-    /// Something changed while it was read, so the try must begin anew; what its work is told.
+    /// Something changed while it was read, so the try must start over; what its work is told.
     fn overtaken(&mut self) -> Error;
 }
 

@@ -247,7 +247,7 @@ impl Try {
         }
     }
 
-    /// What the work is told when it begins anew in any case.
+    /// What the work is told when it starts over in any case.
     fn stopped(&self) -> Error {
         Error::NotDone { tried: self.pool.tried(), timeout: false }
     }

@@ -8,7 +8,7 @@
 use std::path::Path;
 
 /// What is said of the file system below a path; nothing if all is well there.
-pub(crate) fn doubt(path: &Path) -> Option<String> {
+pub(crate) fn warning(path: &Path) -> Option<String> {
     #[cfg(target_os = "linux")]
     return warning_for(rustix::fs::statfs(path).ok()?.f_type as u32);
     #[cfg(not(target_os = "linux"))]
@@ -45,6 +45,6 @@ mod tests {
         assert_eq!(warning_for(0xef53), None);
         assert!(warning_for(0x2fc1_2fc1).unwrap().starts_with("ZFS needs room"));
         assert!(warning_for(0x1234).unwrap().contains("0x1234"));
-        assert_eq!(doubt(Path::new("/nowhere/at/all")), None);
+        assert_eq!(warning(Path::new("/nowhere/at/all")), None);
     }
 }

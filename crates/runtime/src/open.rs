@@ -56,8 +56,8 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
                     node had its data here before, run \"underpin node replace\""
             .into());
     }
-    if let Some(doubt) = filesystem::doubt(path) {
-        tracing::warn!("{}: {doubt}", path.display());
+    if let Some(warning) = filesystem::warning(path) {
+        tracing::warn!("{}: {warning}", path.display());
     }
     let lock = DirectoryLock::take(path).map_err(text)?;
     let mut disk = RealDisk::new(path);

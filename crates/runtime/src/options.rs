@@ -118,7 +118,7 @@ pub struct Limits {
     /// is closed.
     pub handshakes_max: usize,
     /// Bytes that wait for one peer on its normal link. Default 64 MiB: all that Raft may have in
-    /// flight; beyond it the link is dropped and made anew.
+    /// flight; beyond it the link is dropped and made again.
     pub link_bytes: usize,
     /// The same for its bulk link. Default 48 MiB: a few chunks of snapshots, and two of the
     /// largest blocks of a topic.

@@ -43,7 +43,7 @@ impl HostClock {
         at.max(now)
     }
 
-    /// The machine starts anew: its monotonic clock begins somewhere else.
+    /// The machine starts over: its monotonic clock begins somewhere else.
     pub fn reboot(&mut self, now: u64, random: &mut Random) {
         (self.origin, self.since) = (random.below(1000 * SECOND), now);
     }

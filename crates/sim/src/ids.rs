@@ -26,7 +26,7 @@ pub enum Bug {
     /// An extension counts as granted when it was asked for.
     GrantedUnheard,
     /// A clock that goes back begins a new row of sequence numbers.
-    SequenceAnew,
+    SequenceRestarts,
     /// A restored cluster keeps its epoch.
     SameEpoch,
 }
@@ -288,7 +288,7 @@ impl World {
             if maker.sane && generator.is_over(shown) {
                 return Ok(()); // As a node does: more time first.
             }
-            if self.bug == Some(Bug::SequenceAnew) && shown + 10 < self.now_ms {
+            if self.bug == Some(Bug::SequenceRestarts) && shown + 10 < self.now_ms {
                 *generator = Generator::new(layout, self.recipe.policy, generator.window());
             }
             match generator.take(shown, count) {

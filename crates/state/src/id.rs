@@ -175,7 +175,7 @@ pub struct Described {
 
 /// A worker that has an owner, or had one a moment ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Held {
+struct WorkerLease {
     worker: u32,
     fence: u64,
     lease_ms: u64,
@@ -183,7 +183,7 @@ struct Held {
     ceiling_ms: u64,
 }
 
-impl Held {
+impl WorkerLease {
     /// Whether its number may be another's at `now_ms`.
     fn is_free(&self, now_ms: u64) -> bool {
         self.lease_ms <= now_ms && self.ceiling_ms <= now_ms
@@ -196,7 +196,7 @@ struct Namespace {
     /// Of ranges with the next number.
     kind: Kind,
     about: About,
-    held: Vec<Held>,
+    held: Vec<WorkerLease>,
     /// Where the search for a free number begins, so that one is not used again sooner than it must.
     next_worker: u32,
 }
@@ -388,8 +388,8 @@ impl Namespace {
     }
 
     /// The owner of a worker goes on: its ceiling moves.
-    fn extend(&mut self, worker: u32, fence: u64, now_ms: u64) -> Result<Held, Answer> {
-        let is_it = |held: &&mut Held| held.worker == worker && held.fence == fence;
+    fn extend(&mut self, worker: u32, fence: u64, now_ms: u64) -> Result<WorkerLease, Answer> {
+        let is_it = |held: &&mut WorkerLease| held.worker == worker && held.fence == fence;
         let held = self.held.iter_mut().find(is_it).ok_or(Answer::LeaseLost)?;
         held.lease_ms = now_ms + LEASE_MS;
         held.ceiling_ms = held.ceiling_ms.max(now_ms + AHEAD_MS);
@@ -397,7 +397,7 @@ impl Namespace {
     }
 
     /// A worker for a new owner, who is known by the stamp.
-    fn lease(&mut self, stamp: Stamp) -> Result<Held, Answer> {
+    fn lease(&mut self, stamp: Stamp) -> Result<WorkerLease, Answer> {
         let Kind::Workers { limit } = self.kind else { return Err(Answer::LeaseLost) };
         let now_ms = stamp.millis();
         // Whoever is free is forgotten: its ceiling lies behind every window from now on.
@@ -407,7 +407,7 @@ impl Namespace {
         let worker = numbers.find(|worker| !taken.contains(worker)).ok_or(Answer::Exhausted)?;
         self.next_worker = (worker + 1) % limit;
         let (lease_ms, ceiling_ms) = (now_ms + LEASE_MS, now_ms + AHEAD_MS);
-        let held = Held { worker, fence: stamp.0, lease_ms, ceiling_ms };
+        let held = WorkerLease { worker, fence: stamp.0, lease_ms, ceiling_ms };
         self.held.push(held);
         Ok(held)
     }
@@ -492,7 +492,7 @@ impl Namespace {
         let (kind, about) = (Kind::decode(&mut reader)?, reader.blob()?);
         let next_worker = reader.u32()?;
         let held = many(&mut reader, 28, |reader| {
-            Ok(Held {
+            Ok(WorkerLease {
                 worker: reader.u32()?,
                 fence: reader.u64()?,
                 lease_ms: reader.u64()?,

@@ -3,7 +3,7 @@
 use crate::cli::Done;
 use crate::connect::{Connect, duration};
 use crate::report::{Exit, Failed, put, say};
-use client::{Command, Lock, Value, Wish};
+use client::{Command, Lock, LockOptions, Value};
 use std::process::{Child, ExitStatus};
 use std::thread::sleep;
 use std::time::Duration;
@@ -45,9 +45,9 @@ pub fn run(args: &Args) -> Done {
     let Some((program, words)) = args.command.split_first() else { return show(args) };
     let options = args.connect.options(0)?;
     let wait = if args.r#try { Duration::ZERO } else { args.wait.unwrap_or(DAY) };
-    let wish = Wish { lease: args.lease, wait, shared: args.shared };
+    let how = LockOptions { lease: args.lease, wait, shared: args.shared };
     let lock = loop {
-        match Lock::acquire(&options, &args.name, &wish).map_err(Failed::call)? {
+        match Lock::acquire(&options, &args.name, &how).map_err(Failed::call)? {
             Some(lock) => break lock,
             None if args.wait.is_none() && !args.r#try => {}
             None => {

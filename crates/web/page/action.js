@@ -107,7 +107,7 @@ function agreed(question, cli) {
   }));
 }
 
-/** A button for a plan, made anew whenever it is looked at. */
+/** A button for a plan, made again whenever it is looked at. */
 export function button(name, plan, options = {}) {
   const node = h("button", {
     type: "button", class: options.confirm ? "danger" : "", "aria-label": options.label,

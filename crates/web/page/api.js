@@ -77,11 +77,11 @@ export const isForbidden = (error) => error.status === 403 || error.message.star
 export const status = () => ask(`/v1/status?brief&after=${Number.MAX_SAFE_INTEGER}`);
 
 /** Not every user may SELECT, and database 0 needs none. */
-const door = (db) => (`${db}` === "0" ? "/v1/redis" : `/v1/redis?${new URLSearchParams({ db })}`);
+const redisPath = (db) => (`${db}` === "0" ? "/v1/redis" : `/v1/redis?${new URLSearchParams({ db })}`);
 
 /** One of Redis' commands; throws what is an error. */
 export async function redis(words, db = 0, ordered = false) {
-  const told = await ask(door(db), words, "POST", ordered);
+  const told = await ask(redisPath(db), words, "POST", ordered);
   if (told.error !== undefined) throw new Error(told.error);
   return told.answer;
 }
@@ -89,7 +89,7 @@ export async function redis(words, db = 0, ordered = false) {
 /** Several, in order; errors stand in their places. */
 export async function each(commands, db = 0) {
   const all = [];
-  for (let from = 0; from < commands.length; from += AT_A_TIME) all.push(...(await ask(door(db), commands.slice(from, from + AT_A_TIME))));
+  for (let from = 0; from < commands.length; from += AT_A_TIME) all.push(...(await ask(redisPath(db), commands.slice(from, from + AT_A_TIME))));
   return all.map((told) => told.error === undefined ? told.answer : told);
 }
 

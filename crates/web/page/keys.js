@@ -32,7 +32,7 @@ export default function keys(at) {
 
 /** What was found last: choosing a key does not look for them again. */
 let last = { name: null };
-/** Which field of the search had the focus when the page was made anew. */
+/** Which field of the search had the focus when the page was made again. */
 let focused = -1;
 
 function finder(at, db, chosen, here) {
@@ -97,7 +97,7 @@ function finder(at, db, chosen, here) {
   list.addEventListener("scroll", () => (search.scroll = list.scrollTop));
   list.addEventListener("click", () => (search.chosen = true));
   draw();
-  // The page was made anew since: the list is where it was.
+  // The page was made again since: the list is where it was.
   queueMicrotask(() => {
     head.elements[focused]?.focus();
     focused = -1;

@@ -3,7 +3,7 @@
 import * as api from "./api.js";
 import { h, label, line } from "./dom.js";
 
-/** Asks for a user and its password. The page is loaded anew, so nothing stays of what another user saw. */
+/** Asks for a user and its password. The page is loaded again, so nothing stays of what another user saw. */
 export default function login(why) {
   const user = h("input", { autocomplete: "username", autocapitalize: "off", spellcheck: "false", placeholder: "default", value: api.user() });
   const password = h("input", { type: "password", autocomplete: "current-password", required: true });

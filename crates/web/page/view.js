@@ -4,7 +4,7 @@ import { quoted } from "./action.js";
 import * as api from "./api.js";
 import { h } from "./dom.js";
 
-/** An element with what `draw(again)` comes to. Its `again()` draws it anew; the newest call counts. */
+/** An element with what `draw(again)` comes to. Its `again()` draws it again; the newest call counts. */
 export function view(draw) {
   const node = h("div", { class: "view", tabindex: "-1" }, h("p", { class: "faint" }, "Loading…"));
   let newest = 0;

@@ -263,18 +263,18 @@ fn deep_functions_come_back_and_so_do_collections_that_no_command_reads_whole() 
 fn the_tree_comes_back_with_its_numbers_and_lists_however_long_the_keys_take() {
     // Sessions last two seconds at most.
     let servers = Servers::formatted(1).set("zookeeper.tick_ms=100").started();
-    let door = servers.zookeeper(0).to_string();
-    let open = || TreeClient::open(std::slice::from_ref(&door), wait::READY).unwrap();
+    let port = servers.zookeeper(0).to_string();
+    let open = || TreeClient::open(std::slice::from_ref(&port), wait::READY).unwrap();
     let (mut tree, acls) = (open(), [Acl { perms: 5, ..Acl::open() }]);
     tree.create("/zookeepers", b"", &acls, Mode::Persistent).unwrap();
     wait::until("a number", wait::READY, || tree.number("/zookeepers", 50_000).ok());
     let path = servers.home(0).join("tree.backup");
-    servers.tell(0, &["backup", path.to_str().unwrap(), "--zookeeper", &door]);
+    servers.tell(0, &["backup", path.to_str().unwrap(), "--zookeeper", &port]);
     open().delete("/zookeepers", -1).unwrap();
 
     let slowly = r#"(head -c 30 "$1"; sleep 5; tail -c +31 "$1") | "$0" restore - --merge"#;
     let mut restore = Command::new("sh");
-    restore.args(["-c", slowly]).arg(place::underpin()).arg(path).env("UNDERPIN_ZOOKEEPER", &door);
+    restore.args(["-c", slowly]).arg(place::underpin()).arg(path).env("UNDERPIN_ZOOKEEPER", &port);
     let output = restore.env("UNDERPIN_ENDPOINT", servers.address(0).to_string()).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(open().acls("/zookeepers").unwrap(), acls);

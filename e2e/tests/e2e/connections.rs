@@ -49,10 +49,10 @@ fn a_client_too_many_is_told_so_and_the_others_go_on() {
     });
 }
 
-/// Descriptors can run out all the same. Then new clients wait at the door: the server neither ends
+/// Descriptors can run out all the same. Then new clients wait in the backlog: the server neither ends
 /// nor spins, those inside are served, and once there is a descriptor the next one comes in.
 #[test]
-fn without_a_descriptor_clients_wait_at_the_door_and_nothing_spins() {
+fn without_a_descriptor_clients_wait_in_the_backlog_and_nothing_spins() {
     let servers = Servers::start(1);
     let address = servers.addresses()[0];
     let process = servers.process(0).unwrap();
@@ -109,11 +109,11 @@ fn keepalive_s(server: SocketAddr, client: SocketAddr) -> Option<u64> {
 fn quiet_clients_are_probed_as_by_redis_or_as_the_setting_says() {
     let later = Servers::formatted(1).set("limits.keepalive_s=900").started();
     for (servers, expected) in [(Servers::start(1), 300), (later, 900)] {
-        for door in [servers.address(0), servers.zookeeper(0)] {
-            let client = TcpStream::connect(door).unwrap();
+        for address in [servers.address(0), servers.zookeeper(0)] {
+            let client = TcpStream::connect(address).unwrap();
             let from = client.local_addr().unwrap();
-            wait::until(&format!("a probe of {door} in {expected} s"), wait::READY, || {
-                keepalive_s(door, from).filter(|left| (expected - 60..=expected).contains(left))
+            wait::until(&format!("a probe of {address} in {expected} s"), wait::READY, || {
+                keepalive_s(address, from).filter(|left| (expected - 60..=expected).contains(left))
             });
         }
     }

@@ -87,7 +87,7 @@ impl Stage {
         addresses.iter().position(|it| i64::from(it.port()) == ports[0]).unwrap()
     }
 
-    /// Starts the programs anew for each fault, and sees them go on while their node is away.
+    /// Starts the programs again for each fault, and sees them go on while their node is away.
     pub fn outlive(&mut self, faults: &[Fault], programs: &[&str], helpers: &[&str]) {
         for fault in faults {
             let node = self.master(programs[0].ends_with("cluster"));

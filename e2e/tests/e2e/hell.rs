@@ -179,7 +179,7 @@ fn deep_strangers_cost_a_bounded_amount_and_a_client_among_them_is_served() {
             let (address, peer) = (servers.addresses()[node], servers.peer(node));
             let gathered: Vec<Crowd> = match &script {
                 Some(script) => vec![Crowd::gather(address, count, script.clone())],
-                // All of them at once, and those at the other door.
+                // All of them at once, and those at the other listener.
                 None => {
                     let clients = to_clients().into_iter();
                     let clients = clients.map(|it| Crowd::gather(address, count, it));

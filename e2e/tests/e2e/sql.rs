@@ -165,8 +165,9 @@ fn deep_a_prepared_branch_keeps_its_locks_while_nodes_are_killed() {
     let check = |nodes: &SqlServers, node: usize| {
         let listed = wait::until("SQL", LONG, || nodes.try_query(node, "XA RECOVER").ok());
         assert_eq!(listed, "1\t1\t0\tx\n");
-        let rival = "SET innodb_lock_wait_timeout = 1; INSERT INTO d.t VALUES (2, 7)";
-        let waited = || nodes.try_query(node, rival).unwrap_err().contains("1205").then_some(());
+        let competing = "SET innodb_lock_wait_timeout = 1; INSERT INTO d.t VALUES (2, 7)";
+        let waited =
+            || nodes.try_query(node, competing).unwrap_err().contains("1205").then_some(());
         wait::until("a lock wait", LONG, waited);
     };
     for node in 0..3 {

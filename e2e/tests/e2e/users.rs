@@ -38,14 +38,14 @@ fn restarted(mut servers: Servers, settings: &[&str]) -> Servers {
     servers.kill(0);
     let mut servers = settings.iter().fold(servers, |servers, setting| servers.set(setting));
     Cluster::start(&mut servers, 0);
-    wait::until("the node's doors", wait::READY, || {
+    wait::until("the node's listeners", wait::READY, || {
         servers.process(0)?.said().contains("is up").then_some(())
     });
     servers
 }
 
 #[test]
-fn every_role_is_answered_as_its_rules_say_on_every_door() {
+fn every_role_is_answered_as_its_rules_say_on_every_listener() {
     let (servers, redis) = (Servers::start(1), Redis::start(&[]));
     run("matrix.py", &[node(&servers, 0), redis.address.port().to_string()]);
 }
@@ -70,7 +70,7 @@ fn hidden_keys_change_no_byte_of_an_answer() {
 }
 
 #[test]
-fn only_a_right_login_opens_a_door_and_the_audit_log_tells_of_it() {
+fn only_a_right_login_is_accepted_and_the_audit_log_tells_of_it() {
     let servers = Servers::formatted(1).set("audit.file=audit.log").started();
     run("logins.py", &[node(&servers, 0), "optional".into()]);
     let exposed = format!("listen.http=0.0.0.0:{}", servers.http(0).port());
@@ -93,8 +93,8 @@ fn tls_takes_good_certificates_alone_and_outlasts_a_flood() {
     let mut settings = fs::read_to_string(&path).expect("its configuration")
         + "[audit]\nfile = 'audit.log'\n[tls]\ncertificate = 'certs/localhost.pem'\n\
            key = 'certs/localhost.key'\nclient_ca = 'certs/ca.pem'\nclient_user = 'common-name'\n";
-    for (door, port) in ["resp", "http", "zookeeper"].into_iter().zip(first..) {
-        settings.push_str(&format!("{door} = '127.0.0.1:{port}'\n"));
+    for (listener, port) in ["resp", "http", "zookeeper"].into_iter().zip(first..) {
+        settings.push_str(&format!("{listener} = '127.0.0.1:{port}'\n"));
     }
     fs::write(path, settings).expect("its configuration");
     let servers = servers.started();
@@ -114,7 +114,7 @@ fn a_level_and_a_token_travel_between_http_and_redis_clients() {
 fn redis_py_knows_users_and_all_nodes_know_the_same() {
     let dev = Dev::start();
     let words = |at: &SocketAddr| [at.ip().to_string(), at.port().to_string()];
-    run("doors.py", &dev.addresses().iter().take(2).flat_map(words).collect::<Vec<_>>());
+    run("listeners.py", &dev.addresses().iter().take(2).flat_map(words).collect::<Vec<_>>());
 }
 
 /// Runs a script on all protocols of the second node of a new cluster.

@@ -33,7 +33,7 @@ pub struct Nemesis<'a, 'b> {
     pub actions: Vec<String>,
     /// Faults so far.
     pub faults: u64,
-    /// When a majority began anew within a few seconds, in ns since the start.
+    /// When a majority started over within a few seconds, in ns since the start.
     pub fresh_starts: Vec<u64>,
     /// When each node was last started.
     started_at: BTreeMap<usize, Instant>,

@@ -15,7 +15,7 @@ const STEPS_NS: u64 = 6_000_000_000;
 /// What is known of a run besides histories.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// When a majority began anew within a few seconds.
+    /// When a majority started over within a few seconds.
     pub fresh_starts: Vec<u64>,
     /// How far monotonic clocks drift.
     pub drift_ppm: u64,
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn an_early_end_is_excused_only_after_most_began_anew() {
+    fn an_early_end_is_excused_only_after_most_restarted() {
         let second = 1_000_000_000;
         let lifetime = Lifetime {
             value: 1,

@@ -43,7 +43,7 @@ impl Tally {
     }
 }
 
-/// Lets guests into an empty bucket while `open` says so, at least one at each door, and waits until all
+/// Lets guests into an empty bucket while `open` says so, at least one at each listener, and waits until all
 /// have left. The error says what was wrong.
 pub async fn run(
     cluster: Cluster,

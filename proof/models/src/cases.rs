@@ -213,7 +213,7 @@ fn reads() -> Case {
     }
 }
 
-/// Leases under clocks that drift as far as they may: support lapses, comes back, is bound anew.
+/// Leases under clocks that drift as far as they may: support lapses, comes back, is bound again.
 fn leases() -> Case {
     let small = Bounds {
         time: Time::Together,

@@ -130,7 +130,7 @@ impl Turn<'_> {
         match lease {
             Some(_) => {
                 reached.note(Mark::LeaseRead);
-                if !reached.has(Mark::SupportRegained) && self.was_bound_anew(id) {
+                if !reached.has(Mark::SupportRegained) && self.was_bound_again(id) {
                     reached.note(Mark::SupportRegained);
                 }
             }
@@ -143,7 +143,7 @@ impl Turn<'_> {
 
     /// Whether a follower is bound to the leader by another support than at the beginning, of the
     /// same life.
-    fn was_bound_anew(&self, id: u64) -> bool {
+    fn was_bound_again(&self, id: u64) -> bool {
         self.node(id).raft.status().progress.iter().any(|(follower, progress)| {
             let first = self.cluster.first_support.get(&(follower.0, id));
             first.zip(progress.bound).is_some_and(|(first, bound)| {

@@ -66,7 +66,7 @@ pub enum Mark {
     LeaseRead,
     /// A leader that is none any more had no lease to answer from.
     StaleLeaseRefused,
-    /// A leader lost a follower's support, got it anew, and was bound again.
+    /// A leader lost a follower's support, got it again, and was bound again.
     SupportRegained,
     /// A leader handed over.
     Transferred,
@@ -150,7 +150,7 @@ impl Truth {
 }
 
 /// Whether a majority of the voters, and during a joint change of the old ones too, has something.
-/// Written anew on purpose: the core's own count is under test.
+/// Written again on purpose: the core's own count is under test.
 pub fn quorum_has(membership: &Membership, has: impl Fn(ReplicaId) -> bool) -> bool {
     [&membership.voters, &membership.outgoing].into_iter().all(|voters| {
         let having = voters.keys().filter(|id| has(**id)).count();

@@ -47,7 +47,7 @@ impl Node {
         Index(self.raft.log_start().index.0 + self.log.len() as u64)
     }
 
-    /// Notes the entries of the log anew.
+    /// Notes the entries of the log again.
     pub fn note_log(&mut self) {
         let start = self.raft.log_start().index;
         let entries = self.raft.entries(start, Index(u64::MAX), usize::MAX);
@@ -76,7 +76,7 @@ pub struct Write {
     pub ticket: Option<u64>,
     /// Replaces term and vote.
     pub hard_state: Option<HardState>,
-    /// The log starts anew, with this state machine.
+    /// The log starts over, with this state machine.
     pub reset: Option<Machine>,
     /// These replace what stood at their indexes and after them.
     pub entries: Vec<Entry>,

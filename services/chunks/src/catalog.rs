@@ -89,13 +89,13 @@ impl Row {
 
     /// The slot whose fragments `node` must keep.
     pub fn slot_of(&self, node: u64) -> Option<u8> {
-        let held = self.nodes.iter().position(|holder| *holder == Some(node));
+        let held = self.nodes.iter().position(|owner| *owner == Some(node));
         let incoming = self.moving.filter(|(_, target)| *target == node);
         held.map(|slot| slot as u8).or(incoming.map(|(slot, _)| slot))
     }
 
     /// Everyone who may have fragments.
-    pub fn holders(&self) -> impl Iterator<Item = u64> {
+    pub fn owners(&self) -> impl Iterator<Item = u64> {
         self.nodes.iter().flatten().copied().chain(self.moving.map(|(_, node)| node))
     }
 

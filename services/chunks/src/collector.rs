@@ -102,17 +102,17 @@ async fn delete(store: &Store, entries: &[(Bytes, Bytes)]) -> Result<(), Error> 
     let delete = |txn: Transaction| async move {
         let now =
             txn.get_many(&CHUNKS, entries.iter().map(|(key, _)| key.clone()).collect()).await?;
-        let mut holders: BTreeMap<u64, Vec<BlobId>> = BTreeMap::new();
+        let mut owners: BTreeMap<u64, Vec<BlobId>> = BTreeMap::new();
         for ((key, value), now) in entries.iter().zip(now) {
             if now.as_ref() == Some(value) {
                 assert_eq!(key[0], catalog::UNREFERENCED, "a referenced blob would be deleted");
                 txn.delete(&CHUNKS, key);
-                for node in Row::decode(value.clone())?.holders() {
-                    holders.entry(node).or_default().push(catalog::blob_of(key)?);
+                for node in Row::decode(value.clone())?.owners() {
+                    owners.entry(node).or_default().push(catalog::blob_of(key)?);
                 }
             }
         }
-        Ok::<_, Error>(holders)
+        Ok::<_, Error>(owners)
     };
     request_sweeps(store, store.0.db.transact(delete).await?).await;
     Ok(())

@@ -51,8 +51,8 @@ pub(crate) async fn judge(pass: &Pass<'_>, Checked { id, row, complete }: &Check
     }
     // Incomplete slots may lack different chunks.
     let (mut counts, mut unknown) = (vec![0; row.chunks() as usize], 0);
-    for (slot, holder) in (0..).zip(&row.nodes) {
-        let Some(node) = pass.nodes.iter().find(|it| Some(it.member.id) == *holder) else {
+    for (slot, owner) in (0..).zip(&row.nodes) {
+        let Some(node) = pass.nodes.iter().find(|it| Some(it.member.id) == *owner) else {
             continue;
         };
         let request = Request::Present(FragmentId { blob: *id, slot, chunk: row.chunks() });

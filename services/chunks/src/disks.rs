@@ -136,7 +136,7 @@ impl Disks {
     pub fn get(&self, id: FragmentId) -> io::Result<Option<Fragment>> {
         let (mut failed, mut result) = (Vec::new(), Ok(None));
         loop {
-            let Some((disk, volumes)) = self.holder(id, &failed) else { return result };
+            let Some((disk, volumes)) = self.disk_of(id, &failed) else { return result };
             match volumes.get(id) {
                 Ok(Some(fragment)) => return Ok(Some(fragment)),
                 // It was damaged or has moved, and this disk no longer lists it.
@@ -153,7 +153,7 @@ impl Disks {
     /// Reads a fragment's record without verifying its bytes. After a failure, [`Disks::get`] finds
     /// the cause and acts on it.
     pub fn unverified_record(&self, id: FragmentId) -> Option<Bytes> {
-        self.holder(id, &[])?.1.unverified_record(id)
+        self.disk_of(id, &[])?.1.unverified_record(id)
     }
 
     /// The chunks below `chunks` whose fragment of this slot is on no disk that works.
@@ -287,11 +287,11 @@ impl Disks {
     }
 
     /// The best disk that has a fragment, apart from those that have `failed` to read it.
-    fn holder(&self, id: FragmentId, failed: &[usize]) -> Option<(usize, Arc<Volumes>)> {
+    fn disk_of(&self, id: FragmentId, failed: &[usize]) -> Option<(usize, Arc<Volumes>)> {
         let states = locked(&self.states);
         let others = states.iter().enumerate().filter(|(disk, _)| !failed.contains(disk));
-        let holders = others.filter(|(_, it)| it.volumes.as_ref().is_some_and(|v| v.has(id)));
-        let (disk, state) = holders.min_by_key(|(_, state)| state.fault.is_some())?;
+        let disks = others.filter(|(_, it)| it.volumes.as_ref().is_some_and(|v| v.has(id)));
+        let (disk, state) = disks.min_by_key(|(_, state)| state.fault.is_some())?;
         Some((disk, state.volumes.clone()?))
     }
 
@@ -318,7 +318,7 @@ impl Disks {
         (free.saturating_sub(self.options.reserve_bytes), total)
     }
 
-    /// Reads a disk's files anew. After a fault, it must also prove that it takes writes.
+    /// Reads a disk's files again. After a fault, it must also prove that it takes writes.
     fn reopen(&self, disk: usize, after_fault: bool) {
         let open = || {
             let DiskOptions { disk: files, is_labelled, .. } = self.configured[disk].clone();

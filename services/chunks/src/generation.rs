@@ -152,7 +152,7 @@ fn stamp(disk: &dyn Disk, new: &str) -> io::Result<()> {
     old.try_for_each(|(name, _)| disk.remove(name))
 }
 
-/// The random end of a label, so that a disk with a new label begins anew.
+/// The random end of a label, so that a disk with a new label starts over.
 fn stem(label: &str) -> String {
     format!("{}.", label.rsplit([' ', '/']).next().unwrap_or_default())
 }

@@ -102,7 +102,7 @@ impl Pass<'_> {
             range = range.after(last);
             for (_, value) in page {
                 let row = Row::decode(value)?;
-                let needed = row.redundancy.slots_wanted(staying).min(row.holders().count());
+                let needed = row.redundancy.slots_wanted(staying).min(row.owners().count());
                 if row.size == 0 && placement::staying(&self.nodes, &row.nodes) < needed {
                     return Ok(true);
                 }
@@ -141,9 +141,9 @@ impl Pass<'_> {
         }
         let mut succeeded = true;
         for slot in 0..blob.row.nodes.len() as u8 {
-            let holder = blob.row.nodes[usize::from(slot)].and_then(|node| self.node(node));
+            let owner = blob.row.nodes[usize::from(slot)].and_then(|node| self.node(node));
             let is_complete = blob.complete.contains(&slot);
-            let must_move = holder.is_none_or(|node| {
+            let must_move = owner.is_none_or(|node| {
                 let is_full = node.status.is_some() && node.room() == 0;
                 node.member.draining
                     || self.lost.contains(&node.member.id)
@@ -151,7 +151,7 @@ impl Pass<'_> {
             });
             let target =
                 if must_move { self.target(&blob.row, slot) } else { self.begun(&blob.row, slot) };
-            let result = match (target, holder) {
+            let result = match (target, owner) {
                 (Some(target), _) => {
                     self.relocate(&mut blob, slot, target, Duration::ZERO).await.map(drop)
                 }
@@ -209,7 +209,7 @@ impl Pass<'_> {
         let mut nodes = before.nodes.clone();
         nodes[usize::from(slot)] = Some(target);
         self.update(blob, nodes, None).await?;
-        let former = before.holders().filter(|node| blob.row.slot_of(*node).is_none());
+        let former = before.owners().filter(|node| blob.row.slot_of(*node).is_none());
         let sweeps: BTreeMap<_, _> = former.map(|node| (node, vec![blob.id])).collect();
         collector::request_sweeps(self.store, sweeps).await;
         Ok(paused)
@@ -259,17 +259,17 @@ impl Pass<'_> {
 
     fn count(&self, blob: &Checked, health: &mut Health) {
         let (redundancy, complete) = (blob.row.redundancy, blob.complete.len());
-        let holder = |slot: &&u8| self.node(blob.row.nodes[usize::from(**slot)]?);
-        let is_leaving = |slot: &&u8| holder(slot).is_some_and(|node| node.member.draining);
+        let owner = |slot: &&u8| self.node(blob.row.nodes[usize::from(**slot)]?);
+        let is_leaving = |slot: &&u8| owner(slot).is_some_and(|node| node.member.draining);
         let leaving = blob.complete.iter().filter(is_leaving).count();
         let staying = self.nodes.iter().filter(|node| !node.member.draining).count();
         health.degraded += u64::from(complete < redundancy.slots_wanted(self.nodes.len()));
         health.unavailable += u64::from(complete < redundancy.data());
         let is_moving = leaving > 0 && complete - leaving < redundancy.slots_wanted(staying);
         // What it lacks may be on a disk that is away, and would leave with that disk's node.
-        let mut holders = blob.row.nodes.iter().flatten().filter_map(|id| self.node(*id));
+        let mut owners = blob.row.nodes.iter().flatten().filter_map(|id| self.node(*id));
         let is_stranded = complete - leaving < redundancy.data()
-            && holders.any(|node| node.member.draining && node.status.is_some());
+            && owners.any(|node| node.member.draining && node.status.is_some());
         health.draining += u64::from(is_moving || is_stranded);
     }
 

@@ -99,7 +99,7 @@ pub fn read_unverified(disk: &dyn Disk, at: Location) -> io::Result<Option<Bytes
 }
 
 /// The fragment of the record at the start of `bytes`, if its ID and its bytes match its checksum.
-/// This ignores the header's CRC, which only the holder of the volume can check.
+/// This ignores the header's CRC, which only the owner of the volume can check.
 pub fn intact_fragment(bytes: Bytes) -> Option<Fragment> {
     let mut from = Reader::new(bytes);
     from.raw(MAGIC.len()).ok().filter(|magic| magic[..] == MAGIC[..])?;

@@ -142,7 +142,7 @@ fn save_blob(session: &dyn Session, info: BlobInfo, blocks: &mut dyn Blocks) -> 
 /// Keeps all blobs from being collected until it is dropped.
 struct Hold {
     /// The thread that renews the hold, and ends it when the sender is dropped.
-    holder: Option<(Sender<()>, JoinHandle<()>)>,
+    renewer: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 impl Hold {
@@ -151,21 +151,21 @@ impl Hold {
         send(&*session, Method::PUT, &target, Bytes::new())?;
         let (stop, stopped) = mpsc::channel();
         // A hold that is not renewed or ended expires, and the reads that needed it then fail.
-        let holder = thread::spawn(move || {
+        let renewer = thread::spawn(move || {
             while stopped.recv_timeout(RENEW_AFTER) == Err(RecvTimeoutError::Timeout) {
                 drop(send(&*session, Method::PUT, &target, Bytes::new()));
             }
             drop(send(&*session, Method::DELETE, &target, Bytes::new()));
         });
-        Ok(Hold { holder: Some((stop, holder)) })
+        Ok(Hold { renewer: Some((stop, renewer)) })
     }
 }
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        if let Some((stop, holder)) = self.holder.take() {
+        if let Some((stop, renewer)) = self.renewer.take() {
             drop(stop);
-            drop(holder.join());
+            drop(renewer.join());
         }
     }
 }

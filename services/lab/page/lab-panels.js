@@ -10,7 +10,7 @@ const VERDICTS = {
   violated: ["✕", "violated"],
 };
 
-/** A button that keeps the focus when it is drawn anew with the same key. */
+/** A button that keeps the focus when it is drawn again with the same key. */
 const button = (key, label, onclick, attributes = {}) =>
   html("button", { type: "button", "data-key": key, onclick, ...attributes }, label);
 

@@ -23,7 +23,7 @@ const FOLLOW_EVERY_MS = 1000;
 const SHOWN_CHARACTERS = 2000;
 
 /** What the address asks for. */
-function wishOf(topic, query) {
+function searchOf(topic, query) {
   const asked = topic.logs[query.get("partition")];
   const fallback = topic.logs.length > PARTITIONS_MAX && (topic.logs.find((log) => log.stable > log.start) ?? topic.logs[0]);
   const only = asked ?? fallback;
@@ -32,8 +32,8 @@ function wishOf(topic, query) {
 }
 
 export function records(topic, query) {
-  const wish = wishOf(topic, query);
-  const reader = new Reader(topic.name, wish);
+  const search = searchOf(topic, query);
+  const reader = new Reader(topic.name, search);
   const [body, said] = [h("div"), h("span", { class: "faint", role: "status" }, "Loading…")];
   const follow = h("input", { type: "checkbox", checked: query.has("follow"), onchange: () => remember({ follow: follow.checked ? 1 : null }) });
   const more = h("button", { type: "button", hidden: true, onclick: () => show(() => reader.next()) }, "Next page");
@@ -43,7 +43,7 @@ export function records(topic, query) {
     isBusy = true;
     try {
       if (await read()) body.replaceChildren(recordTable(reader.shown));
-      said.textContent = `${counted(reader.shown.length, "record")} shown${wish.filter && `, ${reader.scanned.toLocaleString("en")} searched`}`;
+      said.textContent = `${counted(reader.shown.length, "record")} shown${search.filter && `, ${reader.scanned.toLocaleString("en")} searched`}`;
       more.hidden = reader.isNewestFirst || !reader.hasMore();
     } catch (error) {
       body.replaceChildren(trouble(error));
@@ -55,18 +55,18 @@ export function records(topic, query) {
   show(() => reader.next());
   if (reader.isNewestFirst) every(body, FOLLOW_EVERY_MS, () => follow.checked && show(() => reader.follow()));
   return [
-    finder(topic, wish),
+    finder(topic, search),
     h("div", { class: "row" }, reader.isNewestFirst && h("label", { class: "check" }, follow, "Follow"), more, said),
     body,
   ];
 }
 
-function finder(topic, wish) {
+function finder(topic, search) {
   const isWide = topic.logs.length > PARTITIONS_MAX;
-  const partition = h("input", { type: "number", min: 0, max: topic.logs.length - 1, placeholder: "all", required: isWide, value: wish.partition });
-  const start = choice(STARTS, wish.start);
-  const [positionLabel, position] = positionField(start, wish.position);
-  const filter = h("input", { type: "search", value: wish.filter, placeholder: "Text in the key, value or headers" });
+  const partition = h("input", { type: "number", min: 0, max: topic.logs.length - 1, placeholder: "all", required: isWide, value: search.partition });
+  const start = choice(STARTS, search.start);
+  const [positionLabel, position] = positionField(start, search.position);
+  const filter = h("input", { type: "search", value: search.filter, placeholder: "Text in the key, value or headers" });
   const onsubmit = (event) => {
     event.preventDefault();
     const at = (kind) => (start.value === kind ? position.value : null);

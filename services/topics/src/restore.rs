@@ -122,7 +122,7 @@ fn choose_group(Difference { key, cluster, .. }: &Difference) -> Choice {
 }
 
 /// A checkpoint says that a log has no superseded records. The cluster's log may have some, and
-/// dropping their tombstones would bring them back. Without a checkpoint, compaction starts anew.
+/// dropping their tombstones would bring them back. Without a checkpoint, compaction starts over.
 fn role_in_compaction(key: &[u8]) -> Role {
     if compaction::is_segment_key(key) || crate::Round::is_key(key) {
         Role::IfAbsent

@@ -27,8 +27,8 @@ struct Shop {
 }
 
 impl Shop {
-    fn decide(&self, id: u128, wish: Decision) -> Decision {
-        *self.orders.lock().unwrap().entry(id).or_insert(wish)
+    fn decide(&self, id: u128, proposed: Decision) -> Decision {
+        *self.orders.lock().unwrap().entry(id).or_insert(proposed)
     }
 
     async fn place(&self, topic: &Arc<Topic>, id: u128) {

@@ -19,7 +19,7 @@ pub struct Transaction<'a> {
     /// Something was read, on the connection in use.
     begun: bool,
     writes: Vec<Command>,
-    /// The connection broke, or the cluster was busy: all of it begins anew.
+    /// The connection broke, or the cluster was busy: all of it starts over.
     interrupted: bool,
     /// Something changed while it was read, which interrupts it too.
     overtaken: bool,
@@ -139,7 +139,7 @@ impl Transaction<'_> {
         self.writes.push(command);
     }
 
-    /// What `work` is told when it begins anew in any case.
+    /// What `work` is told when it starts over in any case.
     fn stopped(&self) -> Error {
         Error::NotDone { tried: self.client.tried(), timeout: false }
     }

@@ -67,9 +67,9 @@ async fn look(files: Files) {
         let now = UnixTime::now();
         let soon = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()) + SOON);
         let certificate = files.certificate.display();
-        if let Some(why) = doubt(&files, now) {
+        if let Some(why) = problem(&files, now) {
             tracing::error!(%certificate, "other nodes refuse this node's certificate: {why}");
-        } else if let Some(why) = doubt(&files, soon) {
+        } else if let Some(why) = problem(&files, soon) {
             tracing::warn!(%certificate, "other nodes will soon refuse this node's certificate: {why}");
         }
         sleep(DAY).await;
@@ -77,7 +77,7 @@ async fn look(files: Files) {
 }
 
 /// What others that trust the same authorities would say of this node's certificate at this time.
-fn doubt(files: &Files, at: UnixTime) -> Option<String> {
+fn problem(files: &Files, at: UnixTime) -> Option<String> {
     let (chain, _) = files.own().ok()?;
     let why = OfAuthority::of(files).ok()?.check(&chain[0], &chain[1..], at).err()?;
     Some(match &why {
@@ -250,17 +250,17 @@ mod tests {
 
     #[test]
     fn a_node_knows_when_others_will_refuse_it() {
-        let ours = Authority::new("doubts");
+        let ours = Authority::new("problems");
         let files = ours.certify("node", 10, &BOTH);
         let now = UnixTime::now();
-        assert_eq!(doubt(&files, now), None);
+        assert_eq!(problem(&files, now), None);
         let later = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()) + SOON);
-        let said = doubt(&files, later).unwrap();
+        let said = problem(&files, later).unwrap();
         let end = (time::OffsetDateTime::now_utc() + time::Duration::days(10)).date();
         assert!(said.contains(&format!("expires at {end}")), "{said}");
-        let other = Authority::new("doubts-other");
+        let other = Authority::new("problems-other");
         let strange = Files { client_ca: files.client_ca, ..other.certify("node", 10, &BOTH) };
-        let said = doubt(&strange, now).unwrap();
+        let said = problem(&strange, now).unwrap();
         assert!(said.contains("another authority"), "{said}");
     }
 }

@@ -19,7 +19,7 @@ const SILENT_STEPS: u32 = 6;
 /// After this many steps without a successful check, a holder has stalled.
 const STALLED_STEPS: u32 = 30;
 /// How many other nodes are asked whether the holder is silent.
-const WITNESSES: usize = 2;
+const PEERS_ASKED: usize = 2;
 /// After this many periods without a request, a node stops watching the holder.
 const IDLE_PERIODS: u32 = 3;
 
@@ -139,8 +139,8 @@ impl Role {
         let nodes = self.0.peers.nodes().await;
         let others =
             Vec::from_iter(nodes.iter().filter(|it| ![node, self.node()].contains(&it.id)));
-        let witnesses = others.iter().filter(|it| it.alive).take(WITNESSES);
-        let asked = Vec::from_iter(witnesses.map(|it| self.ask(it.id, Question::Silent(node))));
+        let peers = others.iter().filter(|it| it.alive).take(PEERS_ASKED);
+        let asked = Vec::from_iter(peers.map(|it| self.ask(it.id, Question::Silent(node))));
         let (is_silent, answers) = join(self.finds_silent(node), join_all(asked)).await;
         let is_confirmed = answers.contains(&Some(true)) && !answers.contains(&Some(false));
         is_silent && (is_confirmed || others.is_empty())

@@ -133,12 +133,12 @@ mod tests {
     fn a_secret_opens_only_with_its_key_and_for_its_purpose() {
         let [old, new] = ["o", "n"].map(|letter| letter.repeat(32));
         let (keys, both) = (Keys::parse(&old).unwrap(), format!("# new\n{new}\r\n\n{old}\n"));
-        let sealed = keys.seal(keys.ids().next().unwrap(), "sesame", "door").unwrap();
-        assert_eq!(Keys::parse(&both).unwrap().open(&sealed, "door").unwrap(), "sesame");
-        assert!(Keys::parse(&new).unwrap().open(&sealed, "door").unwrap_err().contains("lacks"));
+        let sealed = keys.seal(keys.ids().next().unwrap(), "sesame", "place").unwrap();
+        assert_eq!(Keys::parse(&both).unwrap().open(&sealed, "place").unwrap(), "sesame");
+        assert!(Keys::parse(&new).unwrap().open(&sealed, "place").unwrap_err().contains("lacks"));
         assert!(keys.open(&sealed, "window").is_err());
-        assert!(keys.open(&sealed[..sealed.len() - 4], "door").is_err());
-        assert_eq!(keys.open("clear", "door").unwrap(), "clear");
+        assert!(keys.open(&sealed[..sealed.len() - 4], "place").is_err());
+        assert_eq!(keys.open("clear", "place").unwrap(), "clear");
         assert!(Keys::parse("short").unwrap_err().contains("line 1 has 5"));
     }
 }

@@ -117,8 +117,8 @@ impl View<'_> {
     /// Whether a draining node may still hold keys of leaderless buckets.
     pub fn hands_over(&self, node: NodeId) -> bool {
         let holds = |record: &BucketRecord| {
-            let parts = self.cluster.holders.get(&Bucket(record.number));
-            parts.is_none_or(|parts| parts.values().any(|holders| holders.contains(&node)))
+            let parts = self.cluster.locations.get(&Bucket(record.number));
+            parts.is_none_or(|parts| parts.values().any(|nodes| nodes.contains(&node)))
         };
         let lost = self.core.roster.is_silent_for(node, SILENCE, self.core.now.mono);
         self.map.draining.contains(&node) && !lost && self.leaderless().any(holds)

@@ -55,7 +55,7 @@ pub(crate) struct Cluster {
     pub loads: BTreeMap<NodeId, NodeLoad>,
     /// For each leaderless bucket that was counted since the ring last changed: the parts that are
     /// still being handed over, and the nodes that may hold keys of each.
-    pub holders: BTreeMap<Bucket, BTreeMap<u16, Vec<NodeId>>>,
+    pub locations: BTreeMap<Bucket, BTreeMap<u16, Vec<NodeId>>>,
     /// For each leaderless bucket, the owners that have yet to get keys since the ring changed.
     pub incomplete: BTreeMap<Bucket, BTreeSet<NodeId>>,
     /// In how many shards each draining node may still vote, according to the controller.

@@ -48,14 +48,14 @@ impl Cluster {
     }
 
     /// The reachable nodes that may hold keys of these parts which their owners lack.
-    pub fn former_holders(
+    pub fn former_owners(
         &self,
         core: &Core,
         bucket: Bucket,
         of: impl RangeBounds<u16>,
     ) -> Vec<NodeId> {
-        let nodes: BTreeSet<&NodeId> = match self.holders.get(&bucket) {
-            Some(parts) => parts.range(of).flat_map(|(_, holders)| holders).collect(),
+        let nodes: BTreeSet<&NodeId> = match self.locations.get(&bucket) {
+            Some(parts) => parts.range(of).flat_map(|(_, nodes)| nodes).collect(),
             None => self.map.nodes.keys().collect(),
         };
         nodes.into_iter().copied().filter(|node| core.is_reachable(*node)).collect()

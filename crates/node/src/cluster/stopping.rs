@@ -83,7 +83,7 @@ impl View<'_> {
         up: &BTreeSet<NodeId>,
     ) -> Option<Risk> {
         let is_up = up.contains(&node);
-        let holders: BTreeSet<NodeId> = match bucket.agrees {
+        let members: BTreeSet<NodeId> = match bucket.agrees {
             true => bucket.members.keys().copied().collect(),
             false if self.map.draining.contains(&node) && is_up && !self.hands_over(node) => {
                 return None;
@@ -92,20 +92,20 @@ impl View<'_> {
         };
         // A node with a new disk answers long before it has its keys.
         let incomplete = self.cluster.incomplete.get(&Bucket(bucket.number));
-        let is_behind = |holder| incomplete.is_some_and(|nodes| nodes.contains(&holder));
+        let is_behind = |member| incomplete.is_some_and(|nodes| nodes.contains(&member));
         let is_missing =
-            |holder: &NodeId| *holder != node && (!up.contains(holder) || is_behind(*holder));
-        let missing: BTreeSet<NodeId> = holders.iter().copied().filter(is_missing).collect();
-        let replicas = holders.len().min(bucket.copies.into());
+            |member: &NodeId| *member != node && (!up.contains(member) || is_behind(*member));
+        let missing: BTreeSet<NodeId> = members.iter().copied().filter(is_missing).collect();
+        let replicas = members.len().min(bucket.copies.into());
         let left = replicas.saturating_sub(missing.len() + 1);
         let has_quorum = match bucket.agrees {
             true => 2 * left > replicas,
             // Any other node stands in for one that is down.
-            false => holders.len() - missing.len() > bucket.read.max(bucket.write).into() || !is_up,
+            false => members.len() - missing.len() > bucket.read.max(bucket.write).into() || !is_up,
         };
         let loss = if left == 0 { Loss::LastCopy } else { Loss::Quorum };
         let (of, is_drainable) = (format!("bucket {}", bucket.name), is_up && missing.is_empty());
-        let is_at_risk = holders.contains(&node) && (left == 0 || !has_quorum);
+        let is_at_risk = members.contains(&node) && (left == 0 || !has_quorum);
         is_at_risk.then_some(Risk { loss, of, missing, is_drainable })
     }
 

@@ -84,7 +84,7 @@ pub enum Input {
     },
     /// A peer's message, in order per link: the body of one frame.
     Peer(NodeId, Bytes),
-    /// This [`Effect::Log`] is durable, and so are the earlier ones of its lane.
+    /// This [`Effect::Log`] is durable, and so are the earlier ones of its class.
     Logged {
         /// Its ticket.
         ticket: u64,
@@ -116,8 +116,8 @@ pub enum Effect {
     Log {
         /// To be returned.
         ticket: u64,
-        /// Batches keep their order only within a lane.
-        lane: storage::wal::Lane,
+        /// Batches keep their order only within a class.
+        class: storage::wal::IoClass,
         /// What to append.
         records: Vec<storage::wal::Record>,
     },

@@ -1,8 +1,8 @@
-//! The log records that a turn has gathered, in one batch for each lane of the log.
+//! The log records that a turn has gathered, in one batch for each class of the log.
 
 use base::{Entry, HardState, LogStart, ShardId};
 use state::ShardKind;
-use storage::wal::{Lane, Record};
+use storage::wal::{IoClass, Record};
 
 #[derive(Debug, Default)]
 pub(crate) struct LogBatches([LogBatch; 2]);
@@ -45,8 +45,8 @@ impl LogBatch {
 impl LogBatches {
     /// The batch for the shards of a kind.
     pub fn of(&mut self, kind: ShardKind) -> &mut LogBatch {
-        let lane = if kind == ShardKind::Log { Lane::Topics } else { Lane::Normal };
-        &mut self.0[lane as usize]
+        let class = if kind == ShardKind::Log { IoClass::Topics } else { IoClass::Normal };
+        &mut self.0[class as usize]
     }
 
     pub fn is_empty(&self) -> bool {
@@ -54,8 +54,8 @@ impl LogBatches {
     }
 
     /// Takes those that are not empty.
-    pub fn take(&mut self) -> impl Iterator<Item = (Lane, LogBatch)> + use<> {
-        Lane::ALL.into_iter().zip(std::mem::take(&mut self.0)).filter(|(_, it)| !it.is_empty())
+    pub fn take(&mut self) -> impl Iterator<Item = (IoClass, LogBatch)> + use<> {
+        IoClass::ALL.into_iter().zip(std::mem::take(&mut self.0)).filter(|(_, it)| !it.is_empty())
     }
 }
 

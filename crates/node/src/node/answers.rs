@@ -46,7 +46,7 @@ impl Node {
             Err(Failure::Unknown) if self.router.clients.is_repeated_read(conn, seq) => {
                 self.answer(Origin::Client(conn, seq), Err(BUSY));
             }
-            Err(Failure::Unknown) if self.doubt(conn, seq) => {}
+            Err(Failure::Unknown) if self.inquire(conn, seq) => {}
             result => self.answer_as_of(Origin::Client(conn, seq), more, result, at),
         }
     }
@@ -69,7 +69,7 @@ impl Node {
                     self.answer(Origin::Client(conn, seq), Ok(Reply::Kv(Vote::No.into())));
                 }
                 Failure::NotDone(_) => self.redo_or_fail(conn, seq, failure),
-                Failure::Unknown if self.doubt(conn, seq) => {}
+                Failure::Unknown if self.inquire(conn, seq) => {}
                 failure => self.answer(Origin::Client(conn, seq), Err(failure)),
             }
         }
@@ -83,12 +83,12 @@ impl Node {
     }
 
     /// Starts to find out the outcome of a forwarded write. Returns false if it has no receipt.
-    fn doubt(&mut self, conn: ConnId, seq: u64) -> bool {
-        self.with_tasks(|tasks, cx| tasks.doubts.begin(cx, conn, seq))
+    fn inquire(&mut self, conn: ConnId, seq: u64) -> bool {
+        self.with_tasks(|tasks, cx| tasks.in_doubt.begin(cx, conn, seq))
     }
 
     pub(super) fn deliver_verdict(&mut self, verdict: Verdict) {
-        if self.with_tasks(|tasks, cx| tasks.doubts.close(cx, &verdict)) {
+        if self.with_tasks(|tasks, cx| tasks.in_doubt.close(cx, &verdict)) {
             self.answer(Origin::Client(verdict.conn, verdict.attempt.seq), verdict.result);
             self.router.parked.stir();
         }
@@ -109,7 +109,7 @@ impl Node {
             }
         }
         self.core.receipts = receipts;
-        for verdict in self.with_tasks(|tasks, cx| tasks.doubts.verdicts(cx)) {
+        for verdict in self.with_tasks(|tasks, cx| tasks.in_doubt.verdicts(cx)) {
             self.deliver_verdict(verdict);
         }
     }
@@ -230,7 +230,7 @@ impl Node {
             Purpose::Inquiry(inquiry) => {
                 // The client's later reads must see the write, also on a replica that lags.
                 cx.router.clients.has_seen(cx.core.aliased(inquiry.conn), at);
-                if let Some(verdict) = tasks.doubts.inquiry_answered(cx, inquiry, result) {
+                if let Some(verdict) = tasks.in_doubt.inquiry_answered(cx, inquiry, result) {
                     self.deliver_verdict(verdict);
                 }
             }

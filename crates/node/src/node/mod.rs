@@ -109,7 +109,7 @@ impl Node {
             || self.core.outbox.is_busy()
             || !self.core.effects.is_empty()
             || !self.core.tree_actions.is_empty()
-            || self.core.followups.iter().any(|wish| matches!(wish, Followup::List(..)))
+            || self.core.followups.iter().any(|it| matches!(it, Followup::List(..)))
             || !self.core.log.is_empty()
     }
 

@@ -81,7 +81,7 @@ impl Node {
         self.with_router(Router::look_for_quorums);
         self.give_up(self.router.stranded(&self.core));
         self.fail_outlived();
-        for verdict in self.with_tasks(|tasks, cx| tasks.doubts.tend(cx)) {
+        for verdict in self.with_tasks(|tasks, cx| tasks.in_doubt.tend(cx)) {
             self.deliver_verdict(verdict);
         }
         self.with_tasks(|tasks, cx| {

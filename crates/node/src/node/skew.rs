@@ -65,7 +65,8 @@ impl Skew {
 /// Which argument of a command on hash fields is a time of day, and its unit in milliseconds.
 fn absolute_field_expiry(args: &[Bytes]) -> Option<(usize, i64)> {
     let is = |at: usize, word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
-    let unit = |at, seconds, millis| is(at, seconds).then_some(1_000).or(is(at, millis).then_some(1));
+    let unit =
+        |at, seconds, millis| is(at, seconds).then_some(1_000).or(is(at, millis).then_some(1));
     if args.len() < 3 {
         None
     } else if is(0, "hsetex") || is(0, "hgetex") {

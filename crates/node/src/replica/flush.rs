@@ -145,7 +145,7 @@ impl Flush {
         core.work.frozen += 1;
         shards.values_quietly().for_each(|shard| shard.applier.applied_bytes = 0);
         let applied = shards.iter().map(|(id, shard)| (*id, shard.applied())).collect();
-        // What this turn has gathered for the log goes out with the next tickets. Either lane
+        // What this turn has gathered for the log goes out with the next tickets. Either class
         // may still get records, so those are known only at its end.
         let ticket = if core.log.is_empty() { self.emitted } else { THIS_TURN };
         let (dead, mut installing) = (core.ids.dead().clone(), installing(shards));

@@ -16,20 +16,20 @@ pub(crate) struct Journal {
 impl Journal {
     /// Hands out what this turn must make durable. Returns the newest ticket.
     pub fn write(&mut self, core: &mut Core) -> u64 {
-        for (lane, LogBatch { records, owed }) in core.log.take() {
+        for (class, LogBatch { records, owed }) in core.log.take() {
             let ticket = self.tickets.newest() + 1;
-            self.tickets.add(lane, ticket, owed);
-            core.effects.push(Effect::Log { ticket, lane, records });
+            self.tickets.add(class, ticket, owed);
+            core.effects.push(Effect::Log { ticket, class, records });
         }
         self.tickets.newest()
     }
 
-    /// A lane is durable up to this batch: who is to be told, in order.
+    /// A class is durable up to this batch: who is to be told, in order.
     pub fn durable(&mut self, ticket: u64) -> impl Iterator<Item = (ShardId, u64)> + use<> {
         self.tickets.complete(ticket).into_iter().flatten()
     }
 
-    /// The ticket up to which both lanes are durable.
+    /// The ticket up to which both classes are durable.
     pub fn durable_through(&self) -> u64 {
         self.tickets.durable_through()
     }

@@ -1,7 +1,7 @@
 //! Keeps thousands of shards from acting at once.
 //!
 //! When support between two nodes lapses, every shard must bind its followers again or elect another
-//! leader. Done in one turn, that would make the next heartbeat late, and so begin anew. So a turn
+//! leader. Done in one turn, that would make the next heartbeat late, and so start over. So a turn
 //! wakes only some of them, and only some campaign at a time. Shards of logs have a [`Pace`] of their
 //! own, so that keys and the services never wait behind them. The founding shards wait for nothing.
 

@@ -336,7 +336,7 @@ impl Store {
 
     // ---- the disk's completions
 
-    /// A lane of the write-ahead log is durable up to a ticket.
+    /// A class of the write-ahead log is durable up to a ticket.
     pub fn logged(&mut self, core: &mut Core, ticket: u64) {
         for (id, ticket) in self.journal.durable(ticket) {
             if let Some(replica) = self.replicas.get_mut(&id) {

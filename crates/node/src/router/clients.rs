@@ -341,7 +341,7 @@ impl Clients {
 
     /// Notes that the answer to a forwarded write may be lost. Later requests of its connection
     /// wait for its outcome.
-    pub fn doubt(&mut self, conn: ConnId, seq: u64) -> Option<Forwarding> {
+    pub fn mark_in_doubt(&mut self, conn: ConnId, seq: u64) -> Option<Forwarding> {
         let sent = self.forwarding(conn, seq)?;
         self.in_flight(conn, seq).filter(|flight| !flight.executed)?.in_doubt = true;
         self.strays.insert(sent.shard);

@@ -89,7 +89,7 @@ impl Router {
             let why = match (cx.cluster.was_dropped(id), &request.call) {
                 // The shard was merged away, or dropped with its bucket.
                 (true, _) if Caller::of(request.conn).is_subrequest() => NotDone::Moved,
-                (true, Call::Kv(_)) => return self.route_anew(request),
+                (true, Call::Kv(_)) => return self.reroute(request),
                 // A node that is just joining lacks the first shards.
                 _ => NotDone::NoQuorum,
             };
@@ -225,7 +225,7 @@ impl Router {
         for request in again.into_iter().rev() {
             let is_old = self.clients.has_old_route(&request);
             let Some(shard) = self.only_shard_of(cx, &request).filter(|_| !is_old) else {
-                self.route_anew(request);
+                self.reroute(request);
                 continue;
             };
             self.parked.push_first(shard, request);
@@ -286,7 +286,7 @@ impl Router {
     }
 
     /// Chooses the shard of a request again, and of the parked requests behind it.
-    fn route_anew(&mut self, request: Request) {
+    fn reroute(&mut self, request: Request) {
         let behind = self.parked.take_behind(&request);
         behind.into_iter().chain([request]).for_each(|request| self.streams.enqueue(request));
         self.parked.stir();

@@ -30,11 +30,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a write stays in doubt at most. This matters for commands that block without a timeout.
-const DOUBT_MAX: Duration = Duration::from_secs(10);
+const IN_DOUBT_MAX: Duration = Duration::from_secs(10);
 
 /// The writes of this node whose outcome is in doubt, by connection and request number.
 #[derive(Debug, Default)]
-pub(crate) struct Doubts(BTreeMap<(ConnId, u64), Doubt>);
+pub(crate) struct InDoubtWrites(BTreeMap<(ConnId, u64), InDoubtWrite>);
 
 /// What has become of a write that was in doubt.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub(crate) struct Verdict {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Doubt {
+struct InDoubtWrite {
     sent: Forwarding,
     until: Mono,
     stage: Stage,
@@ -60,23 +60,23 @@ enum Stage {
     Applying(Index),
 }
 
-impl Doubts {
+impl InDoubtWrites {
     /// Starts to find out the outcome of a write. Returns false if the write has no receipt.
     pub fn begin(&mut self, cx: &mut Context, conn: ConnId, seq: u64) -> bool {
-        let Some(sent) = cx.router.clients.doubt(conn, seq) else { return false };
+        let Some(sent) = cx.router.clients.mark_in_doubt(conn, seq) else { return false };
         let known = self.0.get(&(conn, seq));
         if known.is_none_or(|known| known.sent.attempt != sent.attempt) {
-            let until = cx.core.now.mono + DOUBT_MAX;
-            self.inquire(cx, conn, Doubt { sent, until, stage: Stage::Inquiring });
+            let until = cx.core.now.mono + IN_DOUBT_MAX;
+            self.inquire(cx, conn, InDoubtWrite { sent, until, stage: Stage::Inquiring });
         }
         true
     }
 
-    fn inquire(&mut self, cx: &mut Context, conn: ConnId, doubt: Doubt) {
-        let Forwarding { shard, term, attempt, .. } = doubt.sent;
-        self.0.insert((conn, attempt.seq), Doubt { stage: Stage::Inquiring, ..doubt });
+    fn inquire(&mut self, cx: &mut Context, conn: ConnId, write: InDoubtWrite) {
+        let Forwarding { shard, term, attempt, .. } = write.sent;
+        self.0.insert((conn, attempt.seq), InDoubtWrite { stage: Stage::Inquiring, ..write });
         let inquiry = Inquiry { shard, term, conn: cx.core.aliased(conn), seq: attempt.to_wire() };
-        cx.send(shard, doubt.until, Call::Inquiry(Box::new(inquiry)), Purpose::Inquiry(inquiry));
+        cx.send(shard, write.until, Call::Inquiry(Box::new(inquiry)), Purpose::Inquiry(inquiry));
     }
 
     /// Handles the leader's answer to an inquiry.
@@ -88,21 +88,21 @@ impl Doubts {
     ) -> Option<Verdict> {
         let attempt = Attempt::from_wire(inquiry.seq)?;
         let (conn, now) = (cx.core.aliased(inquiry.conn), cx.core.now.mono);
-        let doubt = self.0.get_mut(&(conn, attempt.seq));
-        let doubt = doubt.filter(|doubt| doubt.sent.attempt == attempt)?;
+        let write = self.0.get_mut(&(conn, attempt.seq));
+        let write = write.filter(|write| write.sent.attempt == attempt)?;
         let result = match result {
             Ok(Reply::Notice(Notice::NoReceipt { index, retained_ns })) => {
                 if attempt.retention == Retention::LogOnly {
-                    doubt.stage = Stage::Applying(index);
+                    write.stage = Stage::Applying(index);
                     cx.router.parked.stir(); // The next turn looks at it.
                     return None;
                 }
                 // The margin allows for clocks that run at different rates.
-                let age_ns = now.since(doubt.sent.since);
+                let age_ns = now.since(write.sent.since);
                 Err(not_executed_if(age_ns + age_ns / 8 < retained_ns))
             }
             Err(Failure::NotDone(_)) => {
-                doubt.stage = Stage::Retry;
+                write.stage = Stage::Retry;
                 return None;
             }
             result => result,
@@ -112,15 +112,15 @@ impl Doubts {
 
     /// The writes that the local replicas have now shown to have no receipt.
     pub fn verdicts(&self, cx: &Context) -> Vec<Verdict> {
-        let verdicts = self.0.iter().filter_map(|((conn, _), doubt)| {
-            let Stage::Applying(index) = doubt.stage else { return None };
-            let saw_all = match cx.store.replicas.get(&doubt.sent.shard) {
+        let verdicts = self.0.iter().filter_map(|((conn, _), write)| {
+            let Stage::Applying(index) = write.stage else { return None };
+            let saw_all = match cx.store.replicas.get(&write.sent.shard) {
                 Some(shard) if shard.reached() < index => return None,
-                Some(shard) => shard.has_applied_all_since(doubt.sent.since),
+                Some(shard) => shard.has_applied_all_since(write.sent.since),
                 None => false,
             };
             let result = Err(not_executed_if(saw_all));
-            Some(Verdict { conn: *conn, attempt: doubt.sent.attempt, result })
+            Some(Verdict { conn: *conn, attempt: write.sent.attempt, result })
         });
         verdicts.collect()
     }
@@ -128,20 +128,20 @@ impl Doubts {
     /// Repeats the inquiries that failed. Returns the writes that have been in doubt for too long.
     pub fn tend(&mut self, cx: &mut Context) -> Vec<Verdict> {
         let clients = &cx.router.clients;
-        self.0.retain(|(conn, _), doubt| clients.awaits(*conn, doubt.sent.attempt));
+        self.0.retain(|(conn, _), write| clients.awaits(*conn, write.sent.attempt));
         let mut overdue = Vec::new();
-        for ((conn, _), doubt) in self.0.clone() {
-            if doubt.until <= cx.core.now.mono {
+        for ((conn, _), write) in self.0.clone() {
+            if write.until <= cx.core.now.mono {
                 let result = Err(Failure::Unknown);
-                overdue.push(Verdict { conn, attempt: doubt.sent.attempt, result });
-            } else if doubt.stage == Stage::Retry {
-                self.inquire(cx, conn, doubt);
+                overdue.push(Verdict { conn, attempt: write.sent.attempt, result });
+            } else if write.stage == Stage::Retry {
+                self.inquire(cx, conn, write);
             }
         }
         overdue
     }
 
-    /// Ends a doubt. Returns whether the caller still waits, and is to be given the verdict.
+    /// Forgets a write in doubt. Returns whether the caller still waits, and is to be given the verdict.
     pub fn close(&mut self, cx: &mut Context, verdict: &Verdict) -> bool {
         let Verdict { conn, attempt, result } = verdict;
         self.0.remove(&(*conn, attempt.seq));

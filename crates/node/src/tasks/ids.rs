@@ -90,7 +90,7 @@ impl Source {
     }
 
     /// What to ask for, if the stock runs low.
-    fn wish(&self, now: Mono) -> Option<Refill> {
+    fn refill(&self, now: Mono) -> Option<Refill> {
         match &self.stock {
             _ if self.strict => None,
             None => Some(Refill::FIRST),
@@ -148,11 +148,11 @@ impl Ids {
     }
 
     /// What to ask for, if a namespace needs something that nobody has asked for yet.
-    fn wish(&self, name: &Bytes, now: Mono) -> Option<id::Command> {
+    fn refill(&self, name: &Bytes, now: Mono) -> Option<id::Command> {
         let source = self.sources.get(name)?;
         let wanted = !source.waiting.is_empty() || now.since(source.used) < IDLE.as_nanos() as u64;
         let may = !source.refills && source.again_at <= now && wanted;
-        let Refill { held, count } = source.wish(now).filter(|_| may)?;
+        let Refill { held, count } = source.refill(now).filter(|_| may)?;
         Some(id::Command::Supply { name: name.clone(), held, count })
     }
 
@@ -226,7 +226,7 @@ impl Ids {
             };
             reply(cx, &waiting.request, result);
         }
-        if let Some(command) = self.wish(name, now) {
+        if let Some(command) = self.refill(name, now) {
             self.ask_for_supply(cx, name, command);
         }
     }

@@ -496,7 +496,7 @@ impl Cluster {
 }
 
 #[test]
-fn who_changes_its_wish_in_line_gets_no_exclusive_lock_beside_a_reader() {
+fn who_changes_its_mode_in_line_gets_no_exclusive_lock_beside_a_reader() {
     let mut cluster = Cluster::new(1, &Options::default());
     cluster.does(1, "LOCK.ACQUIRE l writer 10000");
     cluster.types(1, 10, "LOCK.ACQUIRE l reader 10000 WAIT 60000 SHARED");

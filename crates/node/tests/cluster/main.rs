@@ -717,7 +717,7 @@ fn an_answer_larger_than_a_frame_reaches_a_client_of_another_node() {
 }
 
 #[test]
-fn a_lost_disk_is_refused_under_its_old_name_and_joins_anew_once_it_is_replaced() {
+fn a_lost_disk_is_refused_under_its_old_name_and_joins_again_once_it_is_replaced() {
     let options = Options::default();
     let mut cluster = Cluster::new(3, &options);
     for n in 0..100 {

@@ -227,7 +227,7 @@ fn shards_move_when_nodes_come_and_go() {
     cluster.lose(node);
     all_there(&mut cluster);
 
-    // One that is lost for good has its replicas made anew elsewhere.
+    // One that is lost for good has its replicas made again elsewhere.
     cluster.lose(NodeId(3));
     cluster.run_until(cluster.now + 60_000 * MILLISECOND);
     assert_eq!(spread(&cluster), [9; 3]);

@@ -34,7 +34,7 @@ impl Maglev {
 
     fn fill(&mut self, servers: &[Server], heaviest: u64) {
         // Each server's next preferred slot, its step to the one after, and what it has saved for a turn.
-        let mut wishes: Vec<(u32, u64, u64, u64, u64)> = (0..)
+        let mut preferences: Vec<(u32, u64, u64, u64, u64)> = (0..)
             .zip(servers)
             .filter(|(_, server)| server.is_open())
             .map(|(at, server)| {
@@ -45,16 +45,16 @@ impl Maglev {
             .collect();
         let mut left = SLOTS;
         loop {
-            for (at, wish, step, weight, saved) in &mut wishes {
+            for (at, slot, step, weight, saved) in &mut preferences {
                 *saved += *weight;
                 if *saved < heaviest {
                     continue;
                 }
                 *saved -= heaviest;
-                while self.slots[*wish as usize] != FREE {
-                    *wish = (*wish + *step) % SLOTS;
+                while self.slots[*slot as usize] != FREE {
+                    *slot = (*slot + *step) % SLOTS;
                 }
-                self.slots[*wish as usize] = *at;
+                self.slots[*slot as usize] = *at;
                 left -= 1;
                 if left == 0 {
                     return;

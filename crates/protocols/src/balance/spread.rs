@@ -31,7 +31,7 @@ pub struct Spread {
     /// Requests that each server got.
     pub requests: Vec<u64>,
     /// Of a thousand clients whose server stayed, how many moved when the last server left. `None`
-    /// where every request chooses anew.
+    /// where every request chooses again.
     pub moved: Option<u64>,
     /// The time that half of the requests stayed below.
     pub p50: Micros,

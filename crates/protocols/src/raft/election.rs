@@ -23,7 +23,7 @@ pub struct Campaign {
 }
 
 impl Raft {
-    /// Starts the generator of election timeouts anew. For a model checker, to which two states are
+    /// Starts the generator of election timeouts again. For a model checker, to which two states are
     /// one that differ only in how many timeouts were drawn on the way.
     pub fn reseed(&mut self, seed: u64) {
         self.random = Random::new(seed);

@@ -157,7 +157,7 @@ impl Log {
         }
     }
 
-    /// Starts anew at `start`; what follows it in the same history stays.
+    /// Starts again at `start`; what follows it in the same history stays.
     pub fn reset(&mut self, start: LogStart) {
         if self.term_at(start.index) == Some(start.term) {
             self.compact(start.index);

@@ -56,7 +56,7 @@
 //!
 //! Carry out a [`Effect::Persist`] in order and report it; deliver messages or lose them, in any
 //! order, any number of times, but never to a wrong replica; call [`Raft::step`] with
-//! [`Input::Tick`] at [`Raft::deadline`], which has to be asked anew after every step of the
+//! [`Input::Tick`] at [`Raft::deadline`], which has to be asked again after every step of the
 //! [`Liveness`]; keep a replica that [`Raft::stop`] was called on until [`Status::releasing`] is
 //! false, or else its followers stay bound to it for as long as its node lives; create a replica
 //! once per process only, since what it promised is in its memory and the pause after a start
@@ -223,7 +223,7 @@ pub enum Effect {
         ticket: u64,
         /// Replaces the hard state.
         hard_state: Option<HardState>,
-        /// The log starts anew here, before `entries`: all earlier entries are void.
+        /// The log starts over here, before `entries`: all earlier entries are void.
         reset: Option<LogStart>,
         /// To be written after the entry before the first of them; later ones are void.
         entries: Vec<Entry>,
@@ -360,7 +360,7 @@ pub struct Raft {
 
     storage: Storage,
     /// Messages that wait for a ticket; all of the present term.
-    held: Vec<Held>,
+    deferred: Vec<Deferred>,
 
     state: State,
     leader: Option<ReplicaId>,
@@ -410,14 +410,14 @@ struct Storage {
     dirty_hard: bool,
     /// Entries from here on changed in this step.
     dirty_from: Option<Index>,
-    /// The log started anew in this step.
+    /// The log started over in this step.
     dirty_reset: bool,
     /// The commit index as written last.
     commit: Index,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Held {
+struct Deferred {
     ticket: u64,
     to: ReplicaId,
     message: Message,
@@ -546,7 +546,7 @@ impl Raft {
             applied,
             keep: start,
             storage,
-            held: Vec::new(),
+            deferred: Vec::new(),
             state: State::Follower,
             leader: None,
             heard_at: Mono(0),
@@ -878,7 +878,7 @@ impl Raft {
         self.storage.dirty_hard = true;
         // They answer a leader or a candidate whose time is over; and what an acknowledgement says
         // of our log may be untrue by the time it leaves.
-        self.held.clear();
+        self.deferred.clear();
     }
 
     /// Becomes a follower of nobody, within the term. A leader's followers have to be told.
@@ -972,11 +972,11 @@ impl Raft {
             storage.stable = storage.stable.max(last);
         }
         let durable = storage.durable;
-        for held in std::mem::take(&mut self.held) {
-            if held.ticket <= durable {
-                self.out.push(Effect::Send { to: held.to, message: held.message });
+        for deferred in std::mem::take(&mut self.deferred) {
+            if deferred.ticket <= durable {
+                self.out.push(Effect::Send { to: deferred.to, message: deferred.message });
             } else {
-                self.held.push(held);
+                self.deferred.push(deferred);
             }
         }
         match self.state {
@@ -1000,7 +1000,7 @@ impl Raft {
         if ticket <= storage.durable {
             self.out.push(Effect::Send { to, message });
         } else {
-            self.held.push(Held { ticket, to, message });
+            self.deferred.push(Deferred { ticket, to, message });
         }
     }
 

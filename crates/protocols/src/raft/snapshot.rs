@@ -88,7 +88,7 @@ impl Raft {
     }
 
     /// The owner holds a whole snapshot durably, but has not installed it. If the answer is yes it
-    /// must install it, together with the [`Effect::Persist`] that starts the log anew.
+    /// must install it, together with the [`Effect::Persist`] that starts the log again.
     pub fn snapshot_received(
         &mut self,
         ctx: Context,

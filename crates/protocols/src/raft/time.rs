@@ -124,7 +124,7 @@ impl Raft {
     }
 
     /// When a leader that waits for clocks goes without the rest of them. What it hears of before
-    /// that comes with a step of this replica, or one of the liveness, after which this is asked anew.
+    /// that comes with a step of this replica, or one of the liveness, after which this is asked again.
     pub(super) fn time_deadline(&self, ctx: Context, leader: &Leader) -> Option<Mono> {
         if leader.time_source.is_some() {
             return None;

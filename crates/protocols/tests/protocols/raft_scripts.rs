@@ -1,6 +1,6 @@
 //! Runs the stories in `tests/raft/*.txt`: what happens, `---`, what comes of it. A story is a small
 //! cluster whose time, links and disks move only when it says so. `UPDATE=1` writes the outcomes
-//! anew; read the diff.
+//! again; read the diff.
 //!
 //! ```text
 //! cluster 3                 replicas r1.. on nodes n1.., all voters; `cluster 3 of 4` adds spares

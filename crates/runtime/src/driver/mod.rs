@@ -414,10 +414,10 @@ impl Shared {
         let mut effects = std::mem::take(&mut core.effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::Log { ticket, lane, records } => {
+                Effect::Log { ticket, class, records } => {
                     metrics.log_batches.one();
                     metrics.log_records.add(records.len() as u64);
-                    core.helpers.log(lane, ticket, records);
+                    core.helpers.log(class, ticket, records);
                 }
                 Effect::Peer { to, link, body } => self.send(core, to, link, body),
                 Effect::Unreadable { from, text } => self.end_incoming(core, from, &text),

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use storage::wal::queue::{WriteQueue, cost};
-use storage::wal::{Lane, Record, Wal, WalError};
+use storage::wal::{IoClass, Record, Wal, WalError};
 
 /// Bytes of entries that share a sync: a larger pile would make its first batch wait too long.
 const SYNC_BYTES: usize = 4 << 20;
@@ -24,7 +24,7 @@ const HOUSEKEEPING: Duration = Duration::from_millis(10);
 
 /// A turn's records.
 pub(super) struct Job {
-    pub lane: Lane,
+    pub class: IoClass,
     pub ticket: u64,
     pub records: Vec<Record>,
 }
@@ -76,9 +76,9 @@ impl Log<'_> {
     /// Puts a job in line, and those behind it that may share its sync.
     fn take_up(&mut self, job: Job, jobs: &Receiver<Job>) {
         let (mut bytes, mut last, mut together) = (0, None, Vec::new());
-        for Job { lane, ticket, mut records } in std::iter::once(job).chain(jobs.try_iter()) {
-            if lane == Lane::Topics {
-                self.queue.take_up(lane, ticket, records);
+        for Job { class, ticket, mut records } in std::iter::once(job).chain(jobs.try_iter()) {
+            if class == IoClass::Topics {
+                self.queue.take_up(class, ticket, records);
                 continue;
             }
             (bytes, last) = (bytes + cost(&records), Some(ticket));
@@ -88,7 +88,7 @@ impl Log<'_> {
             }
         }
         if let Some(ticket) = last {
-            self.queue.take_up(Lane::Normal, ticket, together);
+            self.queue.take_up(IoClass::Normal, ticket, together);
         }
     }
 

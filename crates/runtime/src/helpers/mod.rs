@@ -30,13 +30,13 @@ use std::time::{Duration, Instant};
 use storage::disk::Disk;
 use storage::engine::{FlushJob, FrozenMemtable};
 use storage::tables::Tables;
-use storage::wal::{Lane, Record, Tickets, Wal};
+use storage::wal::{IoClass, Record, Tickets, Wal};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// What a helper thread tells the node's thread.
 #[derive(Debug)]
 pub(crate) enum Report {
-    /// This ticket's lane is durable up to it.
+    /// This ticket's class is durable up to it.
     Logged(u64),
     /// How much room the log has.
     LogRoom(Room),
@@ -178,9 +178,9 @@ impl Helpers {
 
     // A thread that is gone has reported why, so a job for it may be lost.
 
-    pub(crate) fn log(&mut self, lane: Lane, ticket: u64, records: Vec<Record>) {
-        self.tickets.add(lane, ticket, ());
-        let _ = self.log.send(log::Job { lane, ticket, records });
+    pub(crate) fn log(&mut self, class: IoClass, ticket: u64, records: Vec<Record>) {
+        self.tickets.add(class, ticket, ());
+        let _ = self.log.send(log::Job { class, ticket, records });
     }
 
     pub(crate) fn fetch(&self, id: FetchId, fetch: Fetch) {

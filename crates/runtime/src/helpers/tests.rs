@@ -66,7 +66,7 @@ impl Bench {
     pub fn give(&mut self, record: Record) -> u64 {
         self.ticket += 1;
         let ticket = self.ticket;
-        self.helpers().log(Lane::Normal, ticket, vec![record]);
+        self.helpers().log(IoClass::Normal, ticket, vec![record]);
         ticket
     }
 

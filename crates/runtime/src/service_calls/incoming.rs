@@ -18,13 +18,13 @@ const HELD_BYTES_MAX: usize = 512 << 20;
 const CALL_BYTES: usize = 4096;
 
 /// A share of [`HELD_BYTES_MAX`].
-struct Held(Arc<AtomicUsize>, usize);
+struct Charge(Arc<AtomicUsize>, usize);
 
-/// The duty to answer one call. If the handler panics, the caller is told so.
+/// Sends the answer to one call. If the handler panics, the caller is told so.
 struct Reply {
     call: u64,
-    answers: Option<mpsc::UnboundedSender<(Frame, Held)>>,
-    held: Held,
+    answers: Option<mpsc::UnboundedSender<(Frame, Charge)>>,
+    charge: Charge,
 }
 
 /// Answers calls until the connection breaks. The caller learns of that itself.
@@ -45,7 +45,7 @@ async fn receive_requests(
     mut input: BytesMut,
     peer: NodeId,
     handlers: &Handlers,
-    answers: mpsc::UnboundedSender<(Frame, Held)>,
+    answers: mpsc::UnboundedSender<(Frame, Charge)>,
 ) -> io::Result<Infallible> {
     let Frame { kind: Kind::Open, body: name, .. } = socket.receive(&mut input).await? else {
         return Err(io::Error::other("expected the name of a service"));
@@ -57,7 +57,7 @@ async fn receive_requests(
             return Err(io::Error::other("expected a request"));
         };
         let mut reply =
-            Reply { call, answers: Some(answers.clone()), held: Held::new(&total, &body) };
+            Reply { call, answers: Some(answers.clone()), charge: Charge::new(&total, &body) };
         let handler = locked(handlers).get(&*service).cloned();
         match handler {
             None => reply.send(Kind::NotDone, no_handler(&service).into()),
@@ -76,7 +76,7 @@ async fn receive_requests(
 
 async fn send_answers(
     socket: &Socket,
-    mut unsent: mpsc::UnboundedReceiver<(Frame, Held)>,
+    mut unsent: mpsc::UnboundedReceiver<(Frame, Charge)>,
 ) -> io::Result<Infallible> {
     loop {
         let mut first = Some(unsent.recv().await.ok_or(io::ErrorKind::BrokenPipe)?);
@@ -86,15 +86,15 @@ async fn send_answers(
     }
 }
 
-impl Held {
-    fn new(total: &Arc<AtomicUsize>, message: &Bytes) -> Held {
+impl Charge {
+    fn new(total: &Arc<AtomicUsize>, message: &Bytes) -> Charge {
         let bytes = CALL_BYTES + message.len();
         total.fetch_add(bytes, Ordering::Relaxed);
-        Held(Arc::clone(total), bytes)
+        Charge(Arc::clone(total), bytes)
     }
 }
 
-impl Drop for Held {
+impl Drop for Charge {
     fn drop(&mut self) {
         self.0.fetch_sub(self.1, Ordering::Relaxed);
     }
@@ -103,8 +103,8 @@ impl Drop for Held {
 impl Reply {
     fn send(&mut self, kind: Kind, body: Bytes) {
         if let Some(answers) = self.answers.take() {
-            let held = Held::new(&self.held.0, &body);
-            let _ = answers.send((Frame { kind, call: self.call, body }, held));
+            let charge = Charge::new(&self.charge.0, &body);
+            let _ = answers.send((Frame { kind, call: self.call, body }, charge));
         }
     }
 }

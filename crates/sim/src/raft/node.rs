@@ -20,7 +20,7 @@ pub const EPOCH: u64 = 1_700_000_000 * SECOND;
 pub enum Write {
     Persist {
         hard_state: Option<HardState>,
-        /// The log starts anew behind this state.
+        /// The log starts over behind this state.
         reset: Option<(LogStart, Machine)>,
         entries: Vec<Entry>,
     },

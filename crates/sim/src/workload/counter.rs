@@ -17,7 +17,7 @@ pub struct Counter {
     under_way: Option<(u64, bool)>,
     opening: bool,
     seen: Vec<Increment>,
-    /// Doubtful increments that were answered when they were repeated.
+    /// Increments in doubt that were answered when they were repeated.
     repeated: u64,
     wrong: Option<String>,
 }
@@ -48,16 +48,16 @@ impl Counter {
     }
 
     fn answered(&mut self, now: u64, reply: Value) {
-        let (invoked, doubtful) = self.under_way.expect("an increment was under way");
+        let (invoked, in_doubt) = self.under_way.expect("an increment was under way");
         match reply {
             Value::Integer(value) => {
-                self.repeated += u64::from(doubtful);
+                self.repeated += u64::from(in_doubt);
                 self.end(Increment { invoked, returned: Some(now), value: value as u64 });
             }
             // Only when most clocks jumped: the session is over, and with it all knowledge.
             Value::Error(text) if text.starts_with("NOSESSION") => {
                 self.session = None;
-                if doubtful {
+                if in_doubt {
                     self.end(Increment { invoked, returned: None, value: 0 });
                 } else {
                     self.under_way = None;
@@ -119,8 +119,8 @@ impl Work for Counter {
             }
             Outcome::NotDone => {}
             Outcome::Unknown => {
-                if let Some((_, doubtful)) = &mut self.under_way {
-                    *doubtful = true;
+                if let Some((_, in_doubt)) = &mut self.under_way {
+                    *in_doubt = true;
                 }
             }
         }

@@ -12,7 +12,7 @@ pub struct Expiring {
     number: u64,
     keys: u64,
     /// The SET of the last lifetime was not answered.
-    doubtful: bool,
+    in_doubt: bool,
     used: u64,
     done: Vec<Vec<Lifetime>>,
     lifetimes: Vec<Lifetime>,
@@ -34,7 +34,7 @@ impl Expiring {
         Expiring {
             number,
             keys: 1,
-            doubtful: false,
+            in_doubt: false,
             used: 0,
             done: Vec::new(),
             lifetimes: Vec::new(),
@@ -51,7 +51,7 @@ impl Expiring {
     fn take_fresh_key(&mut self) {
         self.keys += 1;
         self.done.push(std::mem::take(&mut self.lifetimes));
-        self.doubtful = false;
+        self.in_doubt = false;
     }
 
     fn looked(&mut self, now: u64, invoked: u64, value: Option<u64>) {
@@ -72,7 +72,7 @@ impl Work for Expiring {
             self.under_way = Some((Asked::Get, now));
             return Some(command(&["GET", &self.key()]));
         }
-        if self.doubtful {
+        if self.in_doubt {
             self.take_fresh_key();
         }
         self.used += 1;
@@ -110,7 +110,7 @@ impl Work for Expiring {
             (asked, Outcome::Reply(other)) => {
                 self.wrong = Some(format!("{asked:?} of {} was answered {other:?}", self.key()));
             }
-            (Asked::Set, Outcome::Unknown) => self.doubtful = true,
+            (Asked::Set, Outcome::Unknown) => self.in_doubt = true,
             (Asked::Get, Outcome::NotDone | Outcome::Unknown) => {}
         }
     }

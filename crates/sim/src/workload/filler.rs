@@ -41,7 +41,7 @@ pub struct Filler {
     /// So many deletes come next, since there was no room.
     clearing: u64,
     /// Everything may be gone.
-    doubtful: bool,
+    in_doubt: bool,
     under_way: Option<Asked>,
     /// It was asked for in peace.
     in_peace: bool,
@@ -61,7 +61,7 @@ impl Filler {
             held: BTreeSet::new(),
             gone: VecDeque::new(),
             clearing: 0,
-            doubtful: false,
+            in_doubt: false,
             under_way: None,
             in_peace: false,
             to_see: None,
@@ -123,7 +123,7 @@ impl Filler {
             Value::Bulk(bytes) => number_in(bytes),
             other => return self.wrong = Some(format!("GET big{key} was answered {other:?}")),
         };
-        if !self.doubtful && seen != there.then_some(key) {
+        if !self.in_doubt && seen != there.then_some(key) {
             let was = if there { "acknowledged" } else { "deleted, or refused for want of room" };
             self.wrong = Some(format!("big{key} was {was}, and GET finds {seen:?}"));
         }
@@ -190,7 +190,7 @@ impl Work for Filler {
             }
             (Outcome::Unknown, Asked::Delete(key)) => self.forget(key),
             (Outcome::Unknown, Asked::Flush) => {
-                self.doubtful = true;
+                self.in_doubt = true;
                 self.held.clear();
             }
             (Outcome::NotDone | Outcome::Unknown, _) => {}

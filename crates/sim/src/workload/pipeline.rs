@@ -172,7 +172,7 @@ impl Pipeline {
         Some(())
     }
 
-    fn doubtful(&mut self, asked: &Asked, invoked: u64) {
+    fn in_doubt(&mut self, asked: &Asked, invoked: u64) {
         let key_ops = match asked {
             Asked::Alone(key_op) => std::slice::from_ref(key_op),
             Asked::Exec(key_ops) => key_ops,
@@ -242,7 +242,7 @@ impl Work for Pipeline {
                 }
             }
             Outcome::NotDone => {}
-            Outcome::Unknown => self.doubtful(&asked, invoked),
+            Outcome::Unknown => self.in_doubt(&asked, invoked),
         }
     }
 
@@ -256,7 +256,7 @@ impl Work for Pipeline {
 
     fn report(&mut self, histories: &mut Histories) {
         for (asked, invoked) in std::mem::take(&mut self.under_way) {
-            self.doubtful(&asked, invoked);
+            self.in_doubt(&asked, invoked);
         }
         histories.values.insert(self.number, self.used);
         for (key, ops) in std::mem::take(&mut self.seen) {

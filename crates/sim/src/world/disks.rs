@@ -9,11 +9,12 @@ use base::Mono;
 use base::time::MILLISECOND;
 use node::Input;
 use storage::wal::queue::Written;
-use storage::wal::{Lane, Record, WAL_DIRECTORY, WalError};
+use storage::wal::{IoClass, Record, WAL_DIRECTORY, WalError};
 
 impl World<'_> {
     /// The node wants something written.
-    pub(super) fn log(&mut self, number: usize, (lane, ticket): (Lane, u64), records: Vec<Record>) {
+    pub(super) fn log(&mut self, number: usize, batch: (IoClass, u64), records: Vec<Record>) {
+        let (class, ticket) = batch;
         self.observer.logged(number, ticket, &records);
         if let Some(journals) = &mut self.journals {
             journals.logged(&records, &mut self.totals.marks);
@@ -27,8 +28,8 @@ impl World<'_> {
             records.clear();
         }
         let host = &mut self.hosts[number];
-        host.tickets.add(lane, ticket, ());
-        host.log_queue.take_up(lane, ticket, records);
+        host.tickets.add(class, ticket, ());
+        host.log_queue.take_up(class, ticket, records);
         self.write_log(number);
     }
 

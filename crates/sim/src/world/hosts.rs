@@ -413,7 +413,7 @@ impl World<'_> {
 
     fn carry_out(&mut self, number: usize, effect: Effect) {
         match effect {
-            Effect::Log { ticket, lane, records } => self.log(number, (lane, ticket), records),
+            Effect::Log { ticket, class, records } => self.log(number, (class, ticket), records),
             // Topics share the bulk link here, which reorders them against other messages as well.
             Effect::Peer { to, link, body } => {
                 self.send(number, to.0 as usize - 1, link != Link::Normal, body)

@@ -623,7 +623,7 @@ impl<'a> World<'a> {
     }
 
     /// The next turn that a process takes, in its place among all that happens. Nearly every turn
-    /// is planned anew before its time, so these are not in the queue.
+    /// is planned again before its time, so these are not in the queue.
     fn next_turn(&self) -> Option<((u64, u64), usize)> {
         let planned = self.hosts.iter().enumerate();
         planned.filter_map(|(number, host)| Some((host.turn_at?, number))).min()

@@ -106,7 +106,7 @@ struct Seen {
     joint: bool,
     reads: ReadCounts,
     /// The lease was not enough for a read of this term.
-    doubted: bool,
+    lost_lease: bool,
 }
 
 /// An entry that is committed.
@@ -397,17 +397,17 @@ impl Observer {
     /// Marks the states that a replica came to.
     fn note_states(&mut self, before: &Seen, seen: &node::Observed) -> Seen {
         let same_term = before.leads && seen.leads && before.term == seen.term;
-        let mut doubted = same_term && before.doubted;
+        let mut lost_lease = same_term && before.lost_lease;
         let (reads, then) = (seen.reads, before.reads);
         self.marks.hits(Mark::ReadByRound, reads.confirmed - then.confirmed);
         self.marks.hits(Mark::ReadRefused, reads.refused - then.refused);
         if reads.leased > then.leased {
             self.marks.hits(Mark::ReadByLease, reads.leased - then.leased);
-            self.marks.hits(Mark::LeaseRegained, u64::from(doubted && same_term));
-            doubted = false;
+            self.marks.hits(Mark::LeaseRegained, u64::from(lost_lease && same_term));
+            lost_lease = false;
         }
         // A round that confirms what the lease was enough for before.
-        doubted |= same_term && then.leased > 0 && reads.confirmed > then.confirmed;
+        lost_lease |= same_term && then.leased > 0 && reads.confirmed > then.confirmed;
         if seen.joint != before.joint {
             self.marks.hit(if seen.joint { Mark::JointEntered } else { Mark::JointLeft });
         }
@@ -419,7 +419,7 @@ impl Observer {
             leads: seen.leads,
             joint: seen.joint,
             reads,
-            doubted,
+            lost_lease,
         }
     }
 
@@ -533,7 +533,7 @@ impl World<'_> {
         let leaders = self.observer.leaders_of(KV);
         let mut wrong = None;
         for seen in node.observe() {
-            // A node's own shard has its node's clock, and begins anew with its disk.
+            // A node's own shard has its node's clock, and starts over with its disk.
             if node::is_local(seen.shard) || self.observer.is_as_before(number, &seen) {
                 continue;
             }

@@ -31,7 +31,7 @@ fn explore(default_worlds: u64) {
 
 #[test]
 fn each_mistake_makes_ids_come_twice() {
-    for bug in [Bug::NoCeiling, Bug::GrantedUnheard, Bug::SequenceAnew, Bug::SameEpoch] {
+    for bug in [Bug::NoCeiling, Bug::GrantedUnheard, Bug::SequenceRestarts, Bug::SameEpoch] {
         assert!(
             (1..=1_000).any(|seed| run(seed, Some(bug)).is_err()),
             "{bug:?} is found by no seed"

@@ -25,7 +25,7 @@ const COMPACTED: u32 = 2;
 enum Bug {
     RetriesWithoutProducer,
     ReadsUncommitted,
-    NumbersLateMarkersAnew,
+    RenumbersLateMarkers,
 }
 
 /// A batch's producer and sequence number.
@@ -113,7 +113,7 @@ impl Client {
                 }
                 sequence += 1;
                 if let Some(mut marker) = late.take() {
-                    marker.transaction += u64::from(self.bug == Some(Bug::NumbersLateMarkersAnew));
+                    marker.transaction += u64::from(self.bug == Some(Bug::RenumbersLateMarkers));
                     self.answered(|| log.end_transaction(marker))
                         .await
                         .map_err(|e| e.to_string())?;
@@ -316,7 +316,7 @@ fn deliberate_mistakes_are_found() {
     for (bug, finding) in [
         (Bug::RetriesWithoutProducer, "is a duplicate"),
         (Bug::ReadsUncommitted, "an aborted batch was read"),
-        (Bug::NumbersLateMarkersAnew, "the transaction has ended"),
+        (Bug::RenumbersLateMarkers, "the transaction has ended"),
     ] {
         let mut found = (1..=40).filter_map(|seed| world(seed, Some(bug), &mut |_| {}).0);
         assert!(found.any(|violation| violation.ends_with(finding)), "{finding}");

@@ -174,7 +174,7 @@ fn sums_follow_what_copies_hold_and_not_how_they_came_to_it() {
 
 /// What stood in for another node was moved to its owner and forgotten; then it stands in once more.
 #[test]
-fn a_copy_that_begins_anew_does_not_take_what_it_wrote_before_for_seen() {
+fn a_copy_that_starts_over_does_not_take_what_it_wrote_before_for_seen() {
     let (mut home, mut other) = (Node::new(1), Node::new(2));
     other.says("SADD s first");
     home.hears(&other, "s");

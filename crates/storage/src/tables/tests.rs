@@ -398,7 +398,7 @@ fn reads_stay_right_beside_flushes_and_merges() {
 }
 
 #[test]
-fn tables_that_are_gone_are_not_made_anew() {
+fn tables_that_are_gone_are_not_made_again() {
     let scratch = Scratch::new();
     drop(LsmTables::create(&scratch.0, options()).unwrap());
     LsmTables::open(&scratch.0, options()).unwrap();
@@ -620,7 +620,7 @@ fn a_flush_does_not_wait_for_a_merge_that_runs_elsewhere() {
     assert!(matches!(upkeep.done()[..], [Done::Flushed { .. }]));
 
     upkeep.merged(merge.run(&tables, &|| now), now).unwrap();
-    assert!(upkeep.take_merge(now).is_some(), "the later wish is not lost");
+    assert!(upkeep.take_merge(now).is_some(), "the later request is not lost");
 }
 
 #[test]

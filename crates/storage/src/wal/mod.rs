@@ -72,7 +72,7 @@ mod shards;
 mod tests;
 mod tickets;
 
-pub use tickets::{Lane, Tickets};
+pub use tickets::{IoClass, Tickets};
 
 use crate::disk::{Disk, FileId, is_full};
 use base::codec::Reader;
@@ -148,7 +148,7 @@ pub enum Record {
         /// Where the log starts now.
         start: LogStart,
     },
-    /// All entries are forgotten and the log starts anew, after a snapshot.
+    /// All entries are forgotten and the log starts over, after a snapshot.
     Reset {
         /// Whose.
         shard: ShardId,

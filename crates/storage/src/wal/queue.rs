@@ -4,8 +4,8 @@
 //! # Topics
 //!
 //! Producers write megabytes at a time, and a small write that shared their sync would wait for all
-//! of it. So topics have a [`Lane`] of their own, which is written in slices. The two lanes take
-//! turns, each with its own sync. Only a little of the topics' records joins the other lane's sync,
+//! of it. So topics have an [`IoClass`] of their own, which is written in slices. The two classes take
+//! turns, each with its own sync. Only a little of the topics' records joins the other class's sync,
 //! since that is faster for both than a second one.
 //!
 //! # A full disk
@@ -25,11 +25,11 @@
 //! whatever waits, and no record between depends on the forgotten ones. A crash in between leaves a
 //! log that starts later and otherwise is as if the waiting records had never been handed over. A
 //! mark that does not lie below the waiting entries of its shard, or that stands behind a record
-//! which makes the shard's log anew, keeps its place.
+//! which makes the shard's log again, keeps its place.
 //!
 //! Whoever drives a [`WriteQueue`] brings the time: a thread of the runtime, or the simulator.
 
-use super::{Lane, Record, Space, Wal, WalError};
+use super::{IoClass, Record, Space, Wal, WalError};
 use crate::disk::Room;
 use base::{Entry, Index, Mono, ShardId};
 use std::collections::{BTreeMap, VecDeque};
@@ -37,7 +37,7 @@ use std::time::Duration;
 
 /// Bytes of entries in one append; the log takes half a segment at most.
 const APPEND_BYTES: usize = 4 << 20;
-/// The usual size of a slice of the topics' lane.
+/// The usual size of a slice of the topics' class.
 const SLICE_BYTES: usize = 128 << 10;
 /// A larger backlog is written in about so many slices, so that topics keep up on a slow disk.
 const SLICES: usize = 4;
@@ -53,10 +53,10 @@ const ROOM_STEPS: usize = 64;
 struct Piece {
     records: Vec<Record>,
     /// The ticket that is fulfilled once this is durable, if a job ends here.
-    ticket: Option<(Lane, u64)>,
+    ticket: Option<(IoClass, u64)>,
 }
 
-/// For each lane, the last ticket that is fulfilled once the log was synced.
+/// For each class, the last ticket that is fulfilled once the log was synced.
 pub type Written = [Option<u64>; 2];
 
 /// What is not written yet, in order.
@@ -67,7 +67,7 @@ pub struct WriteQueue {
     topics: VecDeque<Piece>,
     topics_bytes: usize,
     slice_bytes: usize,
-    /// The last write has left them waiting for the other lane.
+    /// The last write has left them waiting for the other class.
     is_topics_turn: bool,
     /// The first of `waiting` did not fit, and is tried again then.
     retry_at: Option<Mono>,
@@ -87,18 +87,18 @@ impl WriteQueue {
         WriteQueue { waiting, topics, topics_bytes, slice_bytes, is_topics_turn, retry_at, room }
     }
 
-    /// Puts records in line; once they are durable, so is their lane up to this ticket.
-    pub fn take_up(&mut self, lane: Lane, ticket: u64, records: Vec<Record>) {
-        let (queue, bytes_max) = match lane {
-            Lane::Normal => (&mut self.waiting, APPEND_BYTES),
-            Lane::Topics => {
+    /// Puts records in line; once they are durable, so is their class up to this ticket.
+    pub fn take_up(&mut self, class: IoClass, ticket: u64, records: Vec<Record>) {
+        let (queue, bytes_max) = match class {
+            IoClass::Normal => (&mut self.waiting, APPEND_BYTES),
+            IoClass::Topics => {
                 self.topics_bytes += cost(&records);
                 (&mut self.topics, self.slice_bytes)
             }
         };
         let pieces = parts(records, bytes_max).into_iter();
         queue.extend(pieces.map(|records| Piece { records, ticket: None }));
-        queue.back_mut().expect("at least one part").ticket = Some((lane, ticket));
+        queue.back_mut().expect("at least one part").ticket = Some((class, ticket));
     }
 
     /// Whether all records have been written.
@@ -123,7 +123,7 @@ impl WriteQueue {
         let is_blocked = !self.waiting.is_empty();
         self.waiting.append(&mut postponed);
         if is_blocked {
-            // The marks that make room may be in either lane.
+            // The marks that make room may be in either class.
             self.admit_topics(usize::MAX);
             while !self.waiting.is_empty() && self.let_marks_overtake(wal)? {
                 self.retry_at = None;
@@ -148,7 +148,7 @@ impl WriteQueue {
         postponed
     }
 
-    /// Moves at least so many bytes of the topics' lane behind what waits, if it has them.
+    /// Moves at least so many bytes of the topics' class behind what waits, if it has them.
     fn admit_topics(&mut self, mut bytes: usize) {
         while bytes > 0
             && let Some(piece) = self.topics.pop_front()
@@ -177,8 +177,8 @@ impl WriteQueue {
                 self.room = Room::None;
                 break;
             }
-            if let Some((lane, ticket)) = piece.ticket {
-                written[lane as usize] = Some(ticket);
+            if let Some((class, ticket)) = piece.ticket {
+                written[class as usize] = Some(ticket);
             }
         }
         Ok(())
@@ -367,12 +367,12 @@ mod tests {
     }
 
     #[test]
-    fn the_lanes_take_turns_and_topics_are_written_in_slices() {
+    fn the_classes_take_turns_and_topics_are_written_in_slices() {
         let (mut queue, mut wal) = (WriteQueue::with_slices(10_000), empty_log());
-        queue.take_up(Lane::Topics, 1, vec![entries(TWO, 1, 10_000)]);
+        queue.take_up(IoClass::Topics, 1, vec![entries(TWO, 1, 10_000)]);
         let mut syncs = Vec::new();
         for ticket in 2..10 {
-            queue.take_up(Lane::Normal, ticket, vec![entries(ONE, 4 * ticket - 7, 10)]);
+            queue.take_up(IoClass::Normal, ticket, vec![entries(ONE, 4 * ticket - 7, 10)]);
             let before = wal.stats().written_bytes;
             let written = queue.write(&mut wal, Mono(0)).unwrap();
             syncs.push((written, (wal.stats().written_bytes - before) / 10_000));
@@ -383,10 +383,10 @@ mod tests {
     }
 
     #[test]
-    fn a_few_small_messages_share_the_other_lanes_sync() {
+    fn a_few_small_messages_share_the_sync_of_the_other_class() {
         let (mut queue, mut wal) = (WriteQueue::default(), empty_log());
-        queue.take_up(Lane::Topics, 1, vec![entries(TWO, 1, 100)]);
-        queue.take_up(Lane::Normal, 2, vec![entries(ONE, 1, 10)]);
+        queue.take_up(IoClass::Topics, 1, vec![entries(TWO, 1, 100)]);
+        queue.take_up(IoClass::Normal, 2, vec![entries(ONE, 1, 10)]);
         assert_eq!(queue.write(&mut wal, Mono(0)).unwrap(), [Some(2), Some(1)]);
         assert!(queue.is_empty());
     }

@@ -43,7 +43,7 @@ pub enum Step {
     HardState,
     /// A compaction mark at the last entry but one, synced.
     Compact,
-    /// The log starts anew after a snapshot, synced.
+    /// The log starts over after a snapshot, synced.
     Reset,
     /// A second shard's replica is noted, or dropped if it is there.
     Replica,

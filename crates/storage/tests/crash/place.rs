@@ -124,7 +124,7 @@ impl Tables for NotedTables {
 pub struct Folder(pub PathBuf);
 
 impl Folder {
-    /// Makes it anew, with an empty store in it.
+    /// Makes it again, with an empty store in it.
     pub fn make(&self) {
         record::restore(&self.0, &Image::default());
         drop(LsmTables::create(&self.0.join("tables"), lsm_options()).expect("an empty folder"));

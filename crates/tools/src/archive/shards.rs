@@ -42,7 +42,7 @@ pub struct Copier<'a, 'b> {
 }
 
 /// A shard's next layer.
-struct Lane {
+struct Output {
     shard: Shard,
     /// The places of the first and the last key in its earlier layers, and in this one.
     hull: Option<RangeInclusive<Bytes>>,
@@ -55,9 +55,9 @@ struct Lane {
 struct Lookup {
     key: Bytes,
     hint: Hint,
-    /// The lanes whose hulls have it.
-    holders: Vec<usize>,
-    /// The lanes that are asked first, and those that are asked if it is not found there.
+    /// The outputs whose hulls have it.
+    covering: Vec<usize>,
+    /// The outputs that are asked first, and those that are asked if it is not found there.
     rounds: [Vec<usize>; 2],
     found: Option<(usize, Key)>,
 }
@@ -83,11 +83,11 @@ impl Copier<'_, '_> {
     /// Gives a shard a new base.
     pub fn copy_whole(&mut self, shard: Shard) -> Result<(), Failed> {
         let layer = Some(LayerWriter::new(self.database, Vec::new(), <_>::default()));
-        let (mut lane, of) =
-            (Lane { shard, hull: None, added: None, layer }, (shard, self.database as u16));
+        let (mut output, of) =
+            (Output { shard, hull: None, added: None, layer }, (shard, self.database as u16));
         let Copier { snapshot, client, packs, progress, observe, .. } = self;
-        snapshot.copy(client, of, &mut |key| lane.push(of.1, key, packs, progress, observe))?;
-        self.finish(lane)
+        snapshot.copy(client, of, &mut |key| output.push(of.1, key, packs, progress, observe))?;
+        self.finish(output)
     }
 
     /// Adds a layer to those shards that have changed. Each comes with whether its base is new.
@@ -99,28 +99,28 @@ impl Copier<'_, '_> {
         if shards.iter().all(|(_, is_new)| *is_new) {
             return Ok(());
         }
-        let mut lanes = Vec::from_iter(shards.iter().map(|it| self.lane(it.0, !it.1)));
-        lanes.sort_by_key(|lane| lane.hull.as_ref().map(|hull| hull.start().clone()));
+        let mut outputs = Vec::from_iter(shards.iter().map(|it| self.output(it.0, !it.1)));
+        outputs.sort_by_key(|output| output.hull.as_ref().map(|hull| hull.start().clone()));
         // While a shard is being split, the new one's keys lie between those of the old one.
-        let hulls = Vec::from_iter(lanes.iter().filter_map(|lane| lane.hull.as_ref()));
+        let hulls = Vec::from_iter(outputs.iter().filter_map(|output| output.hull.as_ref()));
         let overlap = hulls.windows(2).any(|pair| pair[0].end() >= pair[1].start());
         let (mut batch, mut bytes, prefix) =
             (Vec::new(), 0, place(self.database as u16, b"").len());
         for (place, hint) in changed {
-            batch.extend(Lookup::plan(&lanes, overlap, place, place.slice(prefix..), *hint));
+            batch.extend(Lookup::plan(&outputs, overlap, place, place.slice(prefix..), *hint));
             bytes += hint.bytes + if hint.was_collection { COLLECTION_BYTES } else { 0 };
             if batch.len() >= LOOKUPS || bytes >= LOOKUP_BYTES {
-                self.copy_batch(&mut lanes, std::mem::take(&mut batch))?;
+                self.copy_batch(&mut outputs, std::mem::take(&mut batch))?;
                 bytes = 0;
             }
         }
-        self.copy_batch(&mut lanes, batch)?;
-        for lane in lanes {
-            match (&lane.added, &lane.layer) {
-                (Some(_), _) => self.finish(lane)?,
+        self.copy_batch(&mut outputs, batch)?;
+        for output in outputs {
+            match (&output.added, &output.layer) {
+                (Some(_), _) => self.finish(output)?,
                 (None, Some(_)) => {
-                    let known = lane.layer.map(LayerWriter::abandon).unwrap_or_default();
-                    self.known.insert(self.name(lane.shard), known);
+                    let known = output.layer.map(LayerWriter::abandon).unwrap_or_default();
+                    self.known.insert(self.name(output.shard), known);
                 }
                 (None, None) => {}
             }
@@ -128,43 +128,44 @@ impl Copier<'_, '_> {
         Ok(())
     }
 
-    fn copy_batch(&mut self, lanes: &mut [Lane], mut batch: Vec<Lookup>) -> Result<(), Failed> {
+    fn copy_batch(&mut self, outputs: &mut [Output], mut batch: Vec<Lookup>) -> Result<(), Failed> {
         let bucket = self.database as u16;
         for round in 0..2 {
             let open = batch.iter().enumerate().filter(|(_, lookup)| lookup.found.is_none());
             let asks =
-                open.flat_map(|(at, it)| it.rounds[round].iter().map(move |lane| (at, *lane)));
+                open.flat_map(|(at, it)| it.rounds[round].iter().map(move |output| (at, *output)));
             for asks in Vec::from_iter(asks).chunks(LOOKUPS) {
-                let keys = asks.iter().map(|(at, lane)| (lanes[*lane].shard, &batch[*at].key));
+                let keys =
+                    asks.iter().map(|(at, output)| (outputs[*output].shard, &batch[*at].key));
                 let answers = self.snapshot.look_up(self.client, bucket, &Vec::from_iter(keys))?;
-                for ((at, lane), key) in asks.iter().zip(answers) {
-                    batch[*at].found = key.map(|key| (*lane, key)).or(batch[*at].found.take());
+                for ((at, output), key) in asks.iter().zip(answers) {
+                    batch[*at].found = key.map(|key| (*output, key)).or(batch[*at].found.take());
                 }
             }
         }
         let Copier { snapshot, client, packs, progress, observe, .. } = self;
-        for Lookup { key, hint, holders, rounds, mut found } in batch {
+        for Lookup { key, hint, covering, rounds, mut found } in batch {
             // A collection whose first elements are more than a node gives out looks like no key.
             for at in rounds.into_iter().flatten().filter(|_| hint.was_collection) {
                 if found.is_none() {
-                    let (page, _) = snapshot.page_at(client, (lanes[at].shard, bucket), &key)?;
+                    let (page, _) = snapshot.page_at(client, (outputs[at].shard, bucket), &key)?;
                     let first = page.into_iter().next().filter(|first| first.key == key);
                     found = first.map(|first| (at, first));
                 }
             }
             let finder = found.as_ref().map(|(at, _)| *at);
-            for at in holders.into_iter().filter(|at| Some(*at) != finder) {
+            for at in covering.into_iter().filter(|at| Some(*at) != finder) {
                 let gone = Key {
                     key: key.clone(),
                     kind: TOMBSTONE,
                     ends_at_ms: None,
                     value: Bytes::new(),
                 };
-                lanes[at].push(bucket, gone, packs, progress, observe)?;
+                outputs[at].push(bucket, gone, packs, progress, observe)?;
             }
             let Some((at, found)) = found else { continue };
-            let of = (lanes[at].shard, bucket);
-            let mut take = |key| lanes[at].push(bucket, key, packs, progress, observe);
+            let of = (outputs[at].shard, bucket);
+            let mut take = |key| outputs[at].push(bucket, key, packs, progress, observe);
             match found.kind != STRING && found.value.is_empty() {
                 true => snapshot.collection(client, of, &key, &mut take)?,
                 false => take(found)?,
@@ -177,30 +178,30 @@ impl Copier<'_, '_> {
         Name::Keys { database: self.database, shard: number(shard) }
     }
 
-    fn lane(&mut self, shard: Shard, is_written: bool) -> Lane {
+    fn output(&mut self, shard: Shard, is_written: bool) -> Output {
         let name = self.name(shard);
         let stream = self.catalog.get(&name);
         let layer = is_written.then(|| {
             let earlier = stream.map(|it| it.segments.clone()).unwrap_or_default();
             LayerWriter::new(self.database, earlier, self.known.remove(&name).unwrap_or_default())
         });
-        Lane { shard, hull: stream.and_then(|stream| hull(stream)), added: None, layer }
+        Output { shard, hull: stream.and_then(|stream| hull(stream)), added: None, layer }
     }
 
-    fn finish(&mut self, lane: Lane) -> Result<(), Failed> {
-        let Some(layer) = lane.layer else { return Ok(()) };
+    fn finish(&mut self, output: Output) -> Result<(), Failed> {
+        let Some(layer) = output.layer else { return Ok(()) };
         let (segments, known) = layer.finish(self.packs)?;
-        self.known.insert(self.name(lane.shard), known);
-        let ends = || lane.hull.iter().chain(&lane.added).flat_map(|it| [it.start(), it.end()]);
+        self.known.insert(self.name(output.shard), known);
+        let ends = || output.hull.iter().chain(&output.added).flat_map(|it| [it.start(), it.end()]);
         let mut note = Writer::new();
         ends().min().into_iter().chain(ends().max()).for_each(|place| note.blob(place));
         self.catalog
-            .insert(self.name(lane.shard), Arc::new(Stream { note: note.finish(), segments }));
+            .insert(self.name(output.shard), Arc::new(Stream { note: note.finish(), segments }));
         Ok(())
     }
 }
 
-impl Lane {
+impl Output {
     fn push(
         &mut self,
         bucket: u16,
@@ -220,28 +221,30 @@ impl Lane {
 }
 
 impl Lookup {
-    /// The lanes are in the order of their hulls. Returns `None` if a new base has the key.
+    /// The outputs are in the order of their hulls. Returns `None` if a new base has the key.
     fn plan(
-        lanes: &[Lane],
+        outputs: &[Output],
         overlap: bool,
         place: &Bytes,
         key: Bytes,
         hint: Hint,
     ) -> Option<Lookup> {
-        let all = || 0..lanes.len();
-        let holds = |at: &usize| lanes[*at].hull.as_ref().is_some_and(|hull| hull.contains(place));
-        let holders = Vec::from_iter(all().filter(holds));
-        let is_certain = !overlap && !holders.is_empty();
-        if is_certain && lanes[holders[0]].layer.is_none() {
+        let all = || 0..outputs.len();
+        let holds =
+            |at: &usize| outputs[*at].hull.as_ref().is_some_and(|hull| hull.contains(place));
+        let covering = Vec::from_iter(all().filter(holds));
+        let is_certain = !overlap && !covering.is_empty();
+        if is_certain && outputs[covering[0]].layer.is_none() {
             return None;
         }
-        let is_below = |at: &usize| lanes[*at].hull.as_ref().is_none_or(|hull| hull.end() < place);
+        let is_below =
+            |at: &usize| outputs[*at].hull.as_ref().is_none_or(|hull| hull.end() < place);
         let neighbor = all().rfind(is_below).unwrap_or(0);
-        let first = if holders.is_empty() { vec![neighbor] } else { holders.clone() };
+        let first = if covering.is_empty() { vec![neighbor] } else { covering.clone() };
         let may_have =
-            |at: &usize| !first.contains(at) && (!is_certain || lanes[*at].hull.is_none());
+            |at: &usize| !first.contains(at) && (!is_certain || outputs[*at].hull.is_none());
         let mut rounds = [first.clone(), all().filter(may_have).collect()];
-        rounds.iter_mut().for_each(|round| round.retain(|at| lanes[*at].layer.is_some()));
-        Some(Lookup { key, hint, holders, rounds, found: None })
+        rounds.iter_mut().for_each(|round| round.retain(|at| outputs[*at].layer.is_some()));
+        Some(Lookup { key, hint, covering, rounds, found: None })
     }
 }

@@ -85,7 +85,7 @@ impl Archive {
             (label["format"].as_u64(), label["id"].as_str(), label["cluster"].as_str())
         else {
             return Err(
-                damaged(LABEL, "it lacks a field").help("delete it, and it is written anew")
+                damaged(LABEL, "it lacks a field").help("delete it, and it is written again")
             );
         };
         if format > FORMAT {

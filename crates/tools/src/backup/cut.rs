@@ -21,8 +21,8 @@ use std::time::{Duration, Instant};
 
 /// How long the tree may stay paused, in each attempt.
 const TREE_PAUSES_MS: [u64; 3] = [500, 1_000, 2_000];
-/// How many snapshots are taken while an access list or the end of a log is in doubt.
-const DOUBTS_MAX: usize = 4;
+/// How many snapshots are taken while an access list or the end of a log is unknown.
+const SNAPSHOTS_MAX: usize = 4;
 
 /// A cut whose keys and blocks are still to be copied.
 pub struct Cut {
@@ -93,7 +93,7 @@ impl Cut {
         })
     }
 
-    /// Notes where all the rest stands. It takes another snapshot if that may resolve a doubt.
+    /// Notes where all the rest stands. It takes another snapshot if that may settle what is unknown.
     pub fn complete(
         &mut self,
         (options, hooks): (&Options, &Hooks),
@@ -106,7 +106,7 @@ impl Cut {
             let is_late = tree.as_ref().is_some_and(|tree| tree.is_ahead());
             // A node that has not yet heard of a new log opens a snapshot without it.
             let lacks_new_log = !has_ends && self.snapshot.log_ends.is_some();
-            if attempt == DOUBTS_MAX || !lacks_new_log && (is_late || confirmed != Some(false)) {
+            if attempt == SNAPSHOTS_MAX || !lacks_new_log && (is_late || confirmed != Some(false)) {
                 self.newer.extend(is_late.then(|| "the tree".to_owned()));
                 self.newer.extend((!has_ends).then(|| "topics".to_owned()));
                 if lacks_new_log {

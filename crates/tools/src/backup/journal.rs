@@ -63,7 +63,7 @@ impl Journal {
         }
         while lease.is_taken() {
             if Instant::now() > until {
-                return Err(rival());
+                return Err(another_restore());
             }
             std::thread::sleep(RENEW_AFTER / 10);
         }
@@ -95,14 +95,14 @@ impl Journal {
 
     fn send(&mut self, command: &Command) -> Done {
         if self.lease.as_ref().is_some_and(Lease::is_taken) {
-            return Err(rival());
+            return Err(another_restore());
         }
         let Some(client) = &mut self.client else { return Ok(()) };
         client.call(command).map(drop).map_err(Failed::call)
     }
 }
 
-fn rival() -> Failed {
+fn another_restore() -> Failed {
     Failed::new(Exit::Conflict, "another restore into this cluster is running")
         .help("let it finish, or stop it and repeat its command")
 }

@@ -15,7 +15,7 @@ use std::io;
 
 /// Databases that there are.
 pub const DATABASES: u8 = state::kv::BUCKETS as u8;
-/// A node may be lost under a copy, which then begins anew; not for ever.
+/// A node may be lost under a copy, which then starts over; not for ever.
 pub(super) const RESTARTS_MAX: usize = 10;
 /// Keys of one block have about so many bytes.
 const BLOCK_BYTES: usize = 1 << 20;

@@ -16,12 +16,12 @@ pub const RENEW_AFTER: Duration = Duration::from_secs(1);
 pub struct Lease {
     /// The value of the key while this process holds the lease.
     pub owner: String,
-    held: Arc<Mutex<Held>>,
+    state: Arc<Mutex<State>>,
     renewer: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 #[derive(Default)]
-struct Held {
+struct State {
     /// Counts how often it was acquired.
     term: u64,
     until: Option<Instant>,
@@ -34,16 +34,16 @@ struct Renewer {
     key: String,
     owner: String,
     ttl: Duration,
-    held: Arc<Mutex<Held>>,
+    state: Arc<Mutex<State>>,
 }
 
 impl Lease {
     /// The client has the commands' own bucket selected. The lease ends `ttl` after a renewal.
     pub fn start(client: Client, name: &str, ttl: Duration) -> Result<Lease, Failed> {
         let (key, owner) = (format!("lease/{name}"), uuid::Uuid::new_v4().to_string());
-        let held = Arc::<Mutex<Held>>::default();
+        let state = Arc::<Mutex<State>>::default();
         let mut renewer =
-            Renewer { client, key, owner: owner.clone(), ttl, held: Arc::clone(&held) };
+            Renewer { client, key, owner: owner.clone(), ttl, state: Arc::clone(&state) };
         renewer.renew()?;
         let (stop, stopped) = mpsc::channel();
         // A lease that cannot be renewed or released expires.
@@ -53,18 +53,18 @@ impl Lease {
             }
             drop(renewer.release());
         });
-        Ok(Lease { owner, held, renewer: Some((stop, thread)) })
+        Ok(Lease { owner, state, renewer: Some((stop, thread)) })
     }
 
     /// While it is held, a number that changes if another may have held it in between.
     pub fn term(&self) -> Option<u64> {
-        let held = locked(&self.held);
-        held.until.filter(|until| Instant::now() < *until).map(|_| held.term)
+        let state = locked(&self.state);
+        state.until.filter(|until| Instant::now() < *until).map(|_| state.term)
     }
 
     /// Whether another is known to hold it.
     pub fn is_taken(&self) -> bool {
-        locked(&self.held).is_taken
+        locked(&self.state).is_taken
     }
 }
 
@@ -79,7 +79,7 @@ impl Drop for Lease {
 
 impl Renewer {
     fn renew(&mut self) -> Result<(), Failed> {
-        let (Renewer { client, key, owner, ttl, held }, asked_at) = (self, Instant::now());
+        let (Renewer { client, key, owner, ttl, state }, asked_at) = (self, Instant::now());
         let mut was_free = false;
         let is_ours = transact(client, |txn| {
             let holder = txn.get(&**key)?;
@@ -90,10 +90,10 @@ impl Renewer {
             }
             Ok(is_ours)
         });
-        let mut held = locked(held);
-        held.term += u64::from(was_free);
-        held.is_taken = !is_ours?;
-        held.until = (!held.is_taken).then_some(asked_at + *ttl);
+        let mut state = locked(state);
+        state.term += u64::from(was_free);
+        state.is_taken = !is_ours?;
+        state.until = (!state.is_taken).then_some(asked_at + *ttl);
         Ok(())
     }
 

@@ -42,7 +42,7 @@ pub fn run(args: &Watch) -> Done {
         if let Some(after) = &after {
             command = command.word("AFTER").word(after.clone());
         }
-        // First it learns where it begins, or it would begin anew if this node died.
+        // First it learns where it begins, or it would start over if this node died.
         let wait = if after.is_some() { WAIT.as_millis() } else { 0 };
         let command = command.word("WAIT").word(wait.to_string());
         let answer = client.call(&command).map_err(Failed::call)?;

@@ -46,7 +46,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// What another node says about this one.
 #[derive(Debug, PartialEq, Eq)]
-enum Witness {
+enum PeerReport {
     /// The node with this id has never known it.
     NeverKnew(u64),
     /// It is a member, with the data directory of this incarnation.
@@ -100,9 +100,9 @@ fn obstacle(config: &Config, options: &Options) -> Option<String> {
     let mut reasons = String::new();
     for endpoint in &options.endpoints {
         match ask(config, options, endpoint) {
-            Witness::NeverKnew(node) => drop(missing.remove(&node)),
-            Witness::Unsure(why) => reasons += &format!("; {endpoint}: {why}"),
-            Witness::Knew(_) => {
+            PeerReport::NeverKnew(node) => drop(missing.remove(&node)),
+            PeerReport::Unsure(why) => reasons += &format!("; {endpoint}: {why}"),
+            PeerReport::Knew(_) => {
                 return Some(
                     "the cluster knows it, so its data was lost. Waiting for `underpin node \
                      replace`; if most nodes lost their data, run `underpin recover` first"
@@ -119,12 +119,12 @@ fn obstacle(config: &Config, options: &Options) -> Option<String> {
 /// Whether `node replace` has made a directory, and has told the cluster to expect it.
 fn is_replaced(config: &Config, options: &Options) -> bool {
     read_identity(&config.data).is_ok_and(|identity| {
-        let expected = Witness::Knew(identity.incarnation.to_string());
+        let expected = PeerReport::Knew(identity.incarnation.to_string());
         options.endpoints.iter().any(|endpoint| ask(config, options, endpoint) == expected)
     })
 }
 
-fn ask(config: &Config, options: &Options, endpoint: &str) -> Witness {
+fn ask(config: &Config, options: &Options, endpoint: &str) -> PeerReport {
     let options = Options { endpoints: vec![endpoint.to_owned()], ..options.clone() };
     let error = match Client::new(options).call(&Command::read(["UNDERPIN.STATUS", "JSON"])) {
         Ok(answer) => {
@@ -141,19 +141,19 @@ fn ask(config: &Config, options: &Options, endpoint: &str) -> Witness {
         Err(error) => error.to_string(),
     };
     let node = error.strip_prefix(&format!("{UNFORMATTED} {} ", config.cluster));
-    node.and_then(|node| node.parse().ok()).map_or(Witness::Unsure(error), Witness::NeverKnew)
+    node.and_then(|node| node.parse().ok()).map_or(PeerReport::Unsure(error), PeerReport::NeverKnew)
 }
 
 /// What the status of a running node says about `node`.
-fn classify(status: &Value, cluster: &str, node: u64) -> Witness {
-    let Some(witness) = status["node"].as_u64().filter(|_| status["cluster"] == cluster) else {
-        return Witness::Unsure("it belongs to another cluster".into());
+fn classify(status: &Value, cluster: &str, node: u64) -> PeerReport {
+    let Some(peer) = status["node"].as_u64().filter(|_| status["cluster"] == cluster) else {
+        return PeerReport::Unsure("it belongs to another cluster".into());
     };
     let list = |name: &str| status[name].as_array().into_iter().flatten();
     let record = list("nodes").find(|record| record["node"] == node);
     let incarnation = record.and_then(|record| record["incarnation"].as_str()).unwrap_or_default();
     if incarnation.bytes().any(|digit| digit != b'0') {
-        return Witness::Knew(incarnation.to_owned());
+        return PeerReport::Knew(incarnation.to_owned());
     }
     // A node that has restarted without a quorum may not have applied what it knows.
     let is_empty = list("shards").all(|shard| shard["last"] == 0);
@@ -161,8 +161,8 @@ fn classify(status: &Value, cluster: &str, node: u64) -> Witness {
         shard["kind"] == "meta" && shard["leader"].is_u64() && shard["applied"] == shard["last"]
     });
     match is_empty || is_current {
-        true => Witness::NeverKnew(witness),
-        false => Witness::Unsure("it has data but no quorum; see `underpin recover`".into()),
+        true => PeerReport::NeverKnew(peer),
+        false => PeerReport::Unsure("it has data but no quorum; see `underpin recover`".into()),
     }
 }
 

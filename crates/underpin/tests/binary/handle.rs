@@ -88,7 +88,7 @@ async fn promises(cluster: Cluster, stranger: Cluster, node: Alone) {
     let tally = cluster.within(4 * PATIENCE, trial).await.expect("it ends").unwrap();
     assert!(tally.served >= 4 && tally.watched == tally.served, "{tally:?}");
     ranges_are_in_order_and_show_own_writes(&cluster).await;
-    what_was_read_and_changed_begins_anew(&cluster).await;
+    what_was_read_and_changed_starts_over(&cluster).await;
     shards_are_written_together(&cluster).await;
     a_lost_fence_refuses(&cluster).await;
     a_dropped_wait_loses_nothing(&cluster).await;
@@ -136,7 +136,7 @@ async fn ranges_are_in_order_and_show_own_writes(cluster: &Cluster) {
     assert!(cluster.get("r*0").await.unwrap().as_ref() == Some(large));
 }
 
-async fn what_was_read_and_changed_begins_anew(cluster: &Cluster) {
+async fn what_was_read_and_changed_starts_over(cluster: &Cluster) {
     let cases =
         [("SET key 1", 2), ("SET in:new 1", 2), ("RPUSH list 1", 2), ("SET elsewhere 1", 1)];
     for ((meddling, expected), fails) in cases.into_iter().flat_map(|it| [(it, false), (it, true)])

@@ -70,7 +70,7 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Works until it is told to end; one story for each time that it had to begin anew.
+    /// Works until it is told to end; one story for each time that it had to start over.
     pub fn run(mut self) -> Vec<Story> {
         let mut was_away = false;
         while !self.ends.load(Ordering::Relaxed) {

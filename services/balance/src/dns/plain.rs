@@ -65,7 +65,7 @@ impl Responder {
     }
 
     fn question<'a>(&'a self, request: &'a [u8]) -> Option<Question<'a>> {
-        // A query, with or without the wish for recursion, of one question.
+        // A query, with or without the request for recursion, of one question.
         let [_, _, 0 | 1, _, 0, 1, 0, 0, 0, 0, 0, additionals, name @ ..] = request else {
             return None;
         };

@@ -16,7 +16,7 @@ struct Stored {
     content: Vec<u8>,
     extent: Extent,
     /// The node with the first data fragments.
-    holder: u64,
+    owner: u64,
     /// The node with the parity, which gets all data fragments from others.
     reader: u64,
 }
@@ -28,8 +28,8 @@ fn with_blob(size: usize, test: impl AsyncFnOnce(Stored)) {
         let extent = put(&cluster.store(1), "2+1", &content).await.unwrap();
         settle(&db).await;
         let row = catalog::rows(&db, &[extent.blob]).await.unwrap().pop().flatten().unwrap();
-        let (holder, reader) = (row.nodes[0].unwrap(), row.nodes[2].unwrap());
-        test(Stored { db, cluster, content, extent, holder, reader }).await;
+        let (owner, reader) = (row.nodes[0].unwrap(), row.nodes[2].unwrap());
+        test(Stored { db, cluster, content, extent, owner, reader }).await;
     });
 }
 
@@ -39,39 +39,39 @@ impl Stored {
         assert!(read == self.content, "the download has other bytes than the upload");
     }
 
-    /// How many fragments the holder has found damaged, and how many it has rebuilt.
+    /// How many fragments the owner has found damaged, and how many it has rebuilt.
     fn repairs(&self) -> (u64, u64) {
-        self.cluster.store(self.holder).repairs()
+        self.cluster.store(self.owner).repairs()
     }
 
     fn damage_on_disk(&self, offset: usize) {
-        let disk = self.cluster.disk(self.holder);
+        let disk = self.cluster.disk(self.owner);
         let mut files = disk.list().unwrap().into_iter();
         let (volume, _) = files.find(|(name, _)| name.ends_with(".volume")).unwrap();
         disk.flip(&volume, offset);
     }
 
     async fn assert_repaired(&self) {
-        assert_eq!(self.repairs().0, 1, "the download has told the holder of the damage");
+        assert_eq!(self.repairs().0, 1, "the download has told the owner of the damage");
         settle(&self.db).await;
         assert_eq!(self.repairs(), (1, 1));
         assert_eq!(health(&self.cluster.store(self.reader)).await, Health::default());
         // The other data fragment is now recovered from the repaired one.
-        self.cluster.kill(6 - self.holder - self.reader);
+        self.cluster.kill(6 - self.owner - self.reader);
         self.download().await;
     }
 }
 
 #[test]
-fn intact_fragments_are_sent_once_and_not_verified_by_their_holders() {
+fn intact_fragments_are_sent_once_and_not_verified_by_their_owners() {
     with_blob(2 * FRAGMENT_BYTES + 10, async |it| {
         it.download().await;
-        assert_eq!(it.cluster.fragment_calls(it.holder), (2, 0));
+        assert_eq!(it.cluster.fragment_calls(it.owner), (2, 0));
     });
 }
 
 #[test]
-fn damage_anywhere_in_a_stored_record_is_read_around_and_repaired_by_its_holder() {
+fn damage_anywhere_in_a_stored_record_is_read_around_and_repaired_by_its_owner() {
     for offset in (0..=HEADER).chain([HEADER + 499]) {
         with_blob(1_000, async |it| {
             it.damage_on_disk(offset);
@@ -82,17 +82,17 @@ fn damage_anywhere_in_a_stored_record_is_read_around_and_repaired_by_its_holder(
 }
 
 #[test]
-fn damage_in_transit_is_mended_by_the_holder_and_not_blamed_on_its_disk() {
+fn damage_in_transit_is_mended_by_the_owner_and_not_blamed_on_its_disk() {
     with_blob(1_000, async |it| {
-        // With one data fragment gone, only the holder can supply the other.
-        it.cluster.kill(6 - it.holder - it.reader);
+        // With one data fragment gone, only the owner can supply the other.
+        it.cluster.kill(6 - it.owner - it.reader);
         for offset in (0..=HEADER).chain([HEADER + 499]) {
-            it.cluster.damage_in_transit(it.holder, Some(offset));
+            it.cluster.damage_in_transit(it.owner, Some(offset));
             it.download().await;
         }
         settle(&it.db).await;
         assert_eq!(it.repairs(), (0, 0));
-        assert!(it.cluster.fragment_calls(it.holder).1 > 0, "no damage was noticed");
+        assert!(it.cluster.fragment_calls(it.owner).1 > 0, "no damage was noticed");
     });
 }
 
@@ -100,18 +100,18 @@ fn damage_in_transit_is_mended_by_the_holder_and_not_blamed_on_its_disk() {
 fn damage_on_disk_is_found_behind_damage_in_transit() {
     with_blob(1_000, async |it| {
         it.damage_on_disk(HEADER + 1);
-        it.cluster.damage_in_transit(it.holder, Some(HEADER + 2));
+        it.cluster.damage_in_transit(it.owner, Some(HEADER + 2));
         it.download().await;
         it.assert_repaired().await;
     });
 }
 
 #[test]
-fn a_holder_of_an_earlier_version_verifies_and_sends_its_fragments() {
+fn a_owner_of_an_earlier_version_verifies_and_sends_its_fragments() {
     with_blob(1_000, async |it| {
-        it.cluster.refuse_unchecked_calls(it.holder);
+        it.cluster.refuse_unchecked_calls(it.owner);
         it.download().await;
-        assert_eq!(it.cluster.fragment_calls(it.holder), (0, 1));
+        assert_eq!(it.cluster.fragment_calls(it.owner), (0, 1));
         it.damage_on_disk(HEADER);
         it.download().await;
         it.assert_repaired().await;

@@ -73,7 +73,7 @@ impl Volumes {
         } else {
             self.disk.list()?.into_iter().find(|(file, _)| *file == name).map(|(_, size)| size)
         };
-        // A file that is away is only forgotten, and is read anew if it returns.
+        // A file that is away is only forgotten, and is read again if it returns.
         if let Some(size) = size {
             if !gaps.scan(&*self.disk, id, size).is_ok_and(|found| found.is_empty()) {
                 locked(&self.index).unread.insert(id, 0);

@@ -283,9 +283,9 @@ impl State {
     /// the one at `place`.
     fn after_rules(mut self, place @ (key, _): Place, how: Settings) -> Vec<State> {
         let mut found = [(key, None), place].into_iter().filter_map(|it| self.position(it));
-        let doubtful = found.find(|at| self.keys[key][*at].may_be_gone);
+        let in_doubt = found.find(|at| self.keys[key][*at].may_be_gone);
         let mut changed = self.clone();
-        let mut states = match (doubtful, self.keys[key].split_last()) {
+        let mut states = match (in_doubt, self.keys[key].split_last()) {
             (Some(at), _) => {
                 changed.keys[key].remove(at);
                 self.keys[key][at].may_be_gone = false;

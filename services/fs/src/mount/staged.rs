@@ -230,7 +230,7 @@ impl Staged {
         }
         let appended =
             client.append(url, (expected, size), &self.metadata, self.read(offset, length)?);
-        self.note_doubt(appended)
+        self.note_outcome(appended)
     }
 
     /// Replaces an object by its first `size` bytes, and those of this file from `offset` on.
@@ -249,10 +249,10 @@ impl Staged {
             )?;
         }
         self.copy_from(offset, &mut writer)?;
-        self.note_doubt(writer.finish_if(expected))
+        self.note_outcome(writer.finish_if(expected))
     }
 
-    fn note_doubt<T>(&mut self, result: client::Result<T>) -> io::Result<T> {
+    fn note_outcome<T>(&mut self, result: client::Result<T>) -> io::Result<T> {
         Ok(result.inspect_err(|error| self.is_in_doubt |= error.is_in_doubt())?)
     }
 

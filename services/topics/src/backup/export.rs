@@ -27,7 +27,7 @@ use kit::cli::report::{Exit, Failed};
 use kit::cli::{Remote, Session};
 use serde_json::Value;
 
-/// A compacted partition is saved anew once an archive has twice its size, and this much more.
+/// A compacted partition is saved again once an archive has twice its size, and this much more.
 const SLACK_BYTES: u64 = 16 << 20;
 
 #[derive(Default)]
@@ -143,7 +143,7 @@ impl Export {
         self.cut.queued.get(&log).is_some_and(|cursor| cursor.offset < start)
     }
 
-    /// Continues after the settled pages of `known`, or begins anew. Returns a conflict unless what
+    /// Continues after the settled pages of `known`, or starts over. Returns a conflict unless what
     /// it has saved agrees with the cut.
     fn save_partition(
         &self,

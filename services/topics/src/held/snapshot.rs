@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct Snapshot {
     /// The topics whose later releases are left out.
-    holding: BTreeSet<u128>,
+    cut_topics: BTreeSet<u128>,
     /// The topics that have half or parked messages.
     undecided: BTreeSet<u128>,
     /// Each partition's release row, unless this version cannot read it.
@@ -34,7 +34,7 @@ impl Snapshot {
         let mut found = snapshot.scan(&BUCKET, &[RELEASE], usize::MAX)?;
         for topic in topics {
             if !topic.config.is_compacted() {
-                held.holding.insert(topic.id);
+                held.cut_topics.insert(topic.id);
                 continue;
             }
             // A release may supersede a value there, so it is kept unless the snapshot may hold it.
@@ -51,7 +51,7 @@ impl Snapshot {
         let [topic, second, ..] = ids.as_chunks().0 else { return };
         let set = u128::from_be_bytes(*topic);
         if tag == BODY {
-            self.holding.insert(set);
+            self.cut_topics.insert(set);
         } else if tag == State::Half.tag() || tag == State::Parked.tag() {
             self.undecided.insert(set);
         } else if tag == RELEASE {
@@ -75,7 +75,7 @@ impl Snapshot {
     /// releasing producer at a time after the snapshot.
     pub fn may_hold(&self, log: LogId, producer: u64, sequence: u32) -> bool {
         let is_later = |at: &Release| at.producer != producer || at.sequence <= sequence;
-        self.holding.contains(&log.set)
+        self.cut_topics.contains(&log.set)
             && self.releases.get(&log).is_none_or(|row| row.as_ref().is_some_and(is_later))
     }
 }

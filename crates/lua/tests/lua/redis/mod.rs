@@ -10,7 +10,7 @@
 //! REDIS=127.0.0.1:7777 cargo test -p underpin-lua --test lua redis:: -- --test-threads=1
 //! ```
 //!
-//! writes them anew before it compares.
+//! writes them again before it compares.
 
 #![allow(clippy::disallowed_methods)] // Tests read their tables and stories from files.
 

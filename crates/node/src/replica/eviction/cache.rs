@@ -65,7 +65,7 @@ impl Cache {
         }
     }
 
-    /// Begins to measure anew if the limit has changed, since a split may have taken keys away too.
+    /// Begins to measure again if the limit has changed, since a split may have taken keys away too.
     pub fn set_limit(&mut self, limit: CacheLimit, whole_bytes: u64) {
         if limit != self.limit {
             let former = std::mem::replace(self, Cache::new(limit, whole_bytes));

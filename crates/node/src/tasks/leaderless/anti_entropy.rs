@@ -124,7 +124,7 @@ impl AntiEntropy {
             return;
         }
         let whole = cx.cluster.map.nodes.keys().all(|node| cx.core.is_reachable(*node));
-        let pause = if whole && cx.cluster.holders.values().any(|parts| !parts.is_empty()) {
+        let pause = if whole && cx.cluster.locations.values().any(|parts| !parts.is_empty()) {
             HURRIED
         } else {
             PAUSE

@@ -49,7 +49,7 @@ impl Handover {
                 cx.cluster.incomplete.entry(bucket).or_default().extend(&new);
             }
             *self = Handover { ring, at, counts: BTreeMap::new() };
-            cx.cluster.holders.clear();
+            cx.cluster.locations.clear();
         }
     }
 
@@ -62,12 +62,12 @@ impl Handover {
         self.at = now + PAUSE;
         let buckets: BTreeMap<Bucket, usize> =
             cx.view().leaderless().map(|it| (Bucket(it.number), it.copies.into())).collect();
-        cx.cluster.holders.retain(|bucket, _| buckets.contains_key(bucket));
+        cx.cluster.locations.retain(|bucket, _| buckets.contains_key(bucket));
         cx.cluster.incomplete.retain(|bucket, _| buckets.contains_key(bucket));
         let nodes = cx.cluster.map.nodes.keys().copied().filter(|node| cx.core.is_reachable(*node));
         let nodes: Vec<NodeId> = nodes.collect();
         for (bucket, copies) in buckets {
-            if cx.cluster.holders.get(&bucket).is_some_and(BTreeMap::is_empty) {
+            if cx.cluster.locations.get(&bucket).is_some_and(BTreeMap::is_empty) {
                 continue;
             }
             let (id, awaited, told) = (cx.next_node_request_id(), nodes.len(), BTreeMap::new());
@@ -100,21 +100,21 @@ impl Handover {
     }
 
     fn settle_parts(&mut self, cx: &mut Context, count: &Count) {
-        let parts = cx.cluster.holders.remove(&count.bucket);
+        let parts = cx.cluster.locations.remove(&count.bucket);
         let mut parts = parts.unwrap_or_else(|| (0..PARTS).map(|it| (it, Vec::new())).collect());
         let mut incomplete = BTreeSet::new();
-        parts.retain(|part, holders| {
+        parts.retain(|part, nodes| {
             let mut homes = cx.cluster.preference_list(cx.core, *part);
             homes.truncate(count.copies);
             let held = |node: &NodeId| Some(count.told.get(node)?.get(usize::from(*part))?.count);
-            *holders =
+            *nodes =
                 cx.cluster.map.nodes.keys().copied().filter(|it| held(it) != Some(0)).collect();
-            let most = holders.iter().filter_map(held).max().unwrap_or(0);
+            let most = nodes.iter().filter_map(held).max().unwrap_or(0);
             incomplete.extend(homes.iter().filter(|it| held(it) < Some(most)));
             let alike = homes.iter().all(|it| held(it).is_some() && held(it) == held(&homes[0]));
-            !alike || holders.iter().any(|node| !homes.contains(node))
+            !alike || nodes.iter().any(|node| !homes.contains(node))
         });
-        cx.cluster.holders.insert(count.bucket, parts);
+        cx.cluster.locations.insert(count.bucket, parts);
         cx.cluster.incomplete.insert(count.bucket, incomplete);
     }
 }

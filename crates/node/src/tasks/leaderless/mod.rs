@@ -65,7 +65,7 @@ pub(super) enum NodePurpose {
     Leftovers,
     /// A client's operation, and its round.
     Work(u64, u32),
-    /// What a former holder has of an operation's key.
+    /// What a former owner has of an operation's key.
     Former(u64),
     /// How many keys a node holds of each part.
     Count(u64),

@@ -117,7 +117,7 @@ impl Quorums {
             let work = Work {
                 asked: (number, at),
                 bucket,
-                former: cx.cluster.former_holders(cx.core, bucket, part..=part),
+                former: cx.cluster.former_owners(cx.core, bucket, part..=part),
                 inherited: Versions::default(),
                 key,
                 op,

@@ -124,7 +124,7 @@ impl Scans {
                 let place = cx.cluster.candidates(cx.core, part, copies);
                 // A backup wants the newest versions, so it asks every reachable owner.
                 let count = if copies_keys { copies.min(place.len()).max(read) } else { read };
-                let former = cx.cluster.former_holders(cx.core, Bucket(record.number), part..);
+                let former = cx.cluster.former_owners(cx.core, Bucket(record.number), part..);
                 let (all, count) =
                     (former.len(), count.min(cx.cluster.map.active().count().max(1)));
                 vec![(former, all), (place, count)]
@@ -201,7 +201,7 @@ impl Scans {
         if let Ok(Heard::Walk(WalkReply::Page { next, found })) = result {
             scan.pages.insert(from, (next, found));
         } else if let (false, [(former, all), _]) = (scan.record.agrees, &mut scan.wanted[..]) {
-            // Nobody stands in for a former holder.
+            // Nobody stands in for a former owner.
             former.retain(|node| *node != from);
             *all = former.len();
         }

@@ -502,7 +502,7 @@ impl Transactions {
     }
 
     /// The shard that has locked a key owns it, whatever this node has heard since.
-    fn holder_of(&self, cx: &Context, id: u64, bucket: Bucket, key: &[u8]) -> Option<ShardId> {
+    fn shard_of(&self, cx: &Context, id: u64, bucket: Bucket, key: &[u8]) -> Option<ShardId> {
         let (locked, at) = (&self.open.get(&id)?.locked, row::place(bucket, key));
         let believed = cx.router.routes.shard_of_key(&cx.cluster.map, bucket, key).ok()?;
         let holds = |shard: &ShardId| locked.get(shard).is_some_and(|keys| keys.contains(&at));
@@ -520,7 +520,7 @@ impl Transactions {
             else {
                 continue;
             };
-            let shard = self.holder_of(cx, id, bucket, &key).ok_or_else(gone)?;
+            let shard = self.shard_of(cx, id, bucket, &key).ok_or_else(gone)?;
             if *values.entry((bucket, value)).or_insert(shard) != shard {
                 return Err(Failure::Refused(Refusal::Invalid(
                     "value: it is too large to be moved to a key on another shard",
@@ -535,7 +535,7 @@ impl Transactions {
                 }
                 RowChange::Put(at, _) | RowChange::Delete(at) | RowChange::Edit(at, _) => {
                     let shard = match row::owner(at) {
-                        Owner::Key(bucket, key) => self.holder_of(cx, id, bucket, &key),
+                        Owner::Key(bucket, key) => self.shard_of(cx, id, bucket, &key),
                         // It was made and deleted again: no key has it, and no shard needs it.
                         Owner::Value(of, value)
                             if is_sharded(of) && !values.contains_key(&(of, value)) =>

@@ -38,12 +38,12 @@ pub struct Session {
     group: String,
     member: String,
     partitions: BTreeSet<Key>,
-    held: BTreeMap<u128, Held>,
+    held: BTreeMap<u128, InFlight>,
 }
 
 /// The unacknowledged records of one topic, each with its token and the end of its lock.
 #[derive(Debug)]
-struct Held {
+struct InFlight {
     queue: Queue,
     records: BTreeMap<Position, (u64, Duration)>,
 }
@@ -144,7 +144,7 @@ impl Session {
         answers: &mut BTreeMap<Key, SharedPartition>,
     ) {
         let until = self.db.now() + Duration::from_millis(settings.get(&LOCK));
-        let held = self.held.entry(id).or_insert(Held { queue, records: default() });
+        let held = self.held.entry(id).or_insert(InFlight { queue, records: default() });
         held.records.extend(
             deliveries.iter().map(|one| (one.receipt.position, (one.receipt.token, until))),
         );
@@ -176,7 +176,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        for Held { queue, records } in std::mem::take(&mut self.held).into_values() {
+        for InFlight { queue, records } in std::mem::take(&mut self.held).into_values() {
             let receipts = Vec::from_iter(
                 records.into_iter().map(|(position, (token, _))| Receipt { position, token }),
             );
@@ -190,7 +190,7 @@ impl Drop for Session {
     }
 }
 
-impl Held {
+impl InFlight {
     async fn settle(&mut self, asked: &SharePartition) -> Result<(), Refusal> {
         let (mut receipts, mut are_held) = (BTreeMap::<i8, Vec<Receipt>>::new(), true);
         for Acknowledgements { first_offset, last_offset, kinds } in &asked.acknowledgements {

@@ -1,6 +1,6 @@
 """Users by redis-py: passwords, rules, what a change does to those who are there.
 
-    python doors.py HOST PORT [HOST PORT of another node]
+    python listeners.py HOST PORT [HOST PORT of another node]
 """
 
 import sys
