@@ -32,9 +32,9 @@ pub struct Create {
     leaderless: bool,
     /// How many replicas each key has [default: 3, or for a sharded bucket what `underpin replicas`
     /// has set]
-    #[arg(long, visible_alias = "replicas", value_name = "N",
+    #[arg(long, visible_alias = "copies", value_name = "N",
         value_parser = clap::value_parser!(u8).range(1..=9))]
-    copies: Option<u8>,
+    replicas: Option<u8>,
     /// How many replicas must answer a read [default: a majority]
     #[arg(long, value_name = "R", value_parser = clap::value_parser!(u8).range(1..=9))]
     read: Option<u8>,
@@ -90,7 +90,7 @@ pub fn run(verb: &Verb) -> Done {
 
 fn create(args: &Create) -> Done {
     let mut words = vec!["UNDERPIN.BUCKET".to_owned(), "CREATE".into(), args.name.clone()];
-    let small = [("COPIES", args.copies), ("READ", args.read), ("WRITE", args.write)];
+    let small = [("COPIES", args.replicas), ("READ", args.read), ("WRITE", args.write)];
     let small = small.map(|(word, number)| (word, number.map(u16::from)));
     for (word, number) in small.into_iter().chain([("SHARDS", args.shards)]) {
         words.extend(number.into_iter().flat_map(|number| [word.into(), number.to_string()]));
@@ -108,7 +108,7 @@ fn create(args: &Create) -> Done {
             args.name
         ));
     }
-    let copies = args.copies.unwrap_or(state::meta::DEFAULT_REPLICAS);
+    let copies = args.replicas.unwrap_or(state::meta::DEFAULT_REPLICAS);
     warn_of_too_few_nodes(&mut client, Some(&args.name), copies);
     put(&answer.integer().unwrap_or_default().to_string())
 }

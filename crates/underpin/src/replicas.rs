@@ -9,7 +9,7 @@ use client::{Client, Command, Value};
 /// Show or change the number of replicas, for the cluster or for one bucket
 ///
 /// The cluster's number applies to SQL, to topics without the setting replication.factor, and to
-/// sharded buckets that are created without --copies. Replicas are added and removed in the
+/// sharded buckets that are created without --replicas. Replicas are added and removed in the
 /// background, which `underpin shard list` shows.
 #[derive(Debug, clap::Args)]
 pub struct Args {
