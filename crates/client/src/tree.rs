@@ -159,13 +159,13 @@ impl TreeClient {
     /// A node's data, if it has any, and stat. ZooKeeper tells none from an empty one.
     pub fn data(&mut self, path: &str) -> Result<(Option<Vec<u8>>, Stat), TreeError> {
         self.ask(op::GET_DATA, at(path), |from| {
-            Ok((from.buffer()?.map(|data| data.to_vec()), stat(from)?))
+            Ok((from.buffer()?.map(|data| data.to_vec()), read_stat(from)?))
         })
     }
 
     /// A node's stat, if there is such a node.
     pub fn exists(&mut self, path: &str) -> Result<Option<Stat>, TreeError> {
-        match self.ask(op::EXISTS, at(path), stat) {
+        match self.ask(op::EXISTS, at(path), read_stat) {
             Ok(stat) => Ok(Some(stat)),
             Err(TreeError::Refused(code::NO_NODE)) => Ok(None),
             Err(error) => Err(error),
@@ -241,7 +241,7 @@ impl TreeClient {
             frame.buffer(data);
             frame.int(version);
         };
-        self.ask(op::SET_DATA, write, stat)
+        self.ask(op::SET_DATA, write, read_stat)
     }
 
     /// Sets a node's access list.
@@ -416,7 +416,8 @@ fn write_acls(frame: &mut Writer, acls: &[Acl]) {
     });
 }
 
-fn stat(from: &mut Reader) -> Result<Stat, Malformed> {
+#[doc(hidden)]
+pub fn read_stat(from: &mut Reader) -> Result<Stat, Malformed> {
     Ok(Stat {
         czxid: from.long()?,
         mzxid: from.long()?,

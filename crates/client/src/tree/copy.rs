@@ -1,6 +1,6 @@
 //! What a copy of a whole tree needs besides: nodes exactly as they are.
 
-use super::{Acl, Stat, TreeClient, TreeError, stat, write_acls};
+use super::{Acl, Stat, TreeClient, TreeError, read_stat, write_acls};
 use wire::zookeeper::jute::Malformed;
 use wire::zookeeper::op;
 
@@ -26,7 +26,7 @@ impl TreeClient {
     /// A node's data, which may be none at all, and its stat.
     pub fn read(&mut self, path: &str) -> Result<(Option<Vec<u8>>, Stat), TreeError> {
         self.ask(op::GET_DATA, super::at(path), |from| {
-            Ok((from.buffer()?.map(|data| data.to_vec()), stat(from)?))
+            Ok((from.buffer()?.map(|data| data.to_vec()), read_stat(from)?))
         })
     }
 

@@ -3,7 +3,7 @@
 //! A session ends when its servers hear nothing of it for its timeout; a connection may end at any time.
 //! So a lost connection loses nothing yet: [`TreeClient::resume`] says whether the session is still there.
 
-use super::{Event, TIMEOUT, TreeClient, TreeError, malformed, stat};
+use super::{Event, TIMEOUT, TreeClient, TreeError, malformed, read_stat};
 use crate::tree::{Stat, code};
 use std::collections::VecDeque;
 use std::io::Write as _;
@@ -91,7 +91,7 @@ impl TreeClient {
             frame.string(path);
             frame.bool(true);
         };
-        match self.ask(op::EXISTS, write, stat) {
+        match self.ask(op::EXISTS, write, read_stat) {
             Ok(stat) => Ok(Some(stat)),
             Err(TreeError::Refused(code::NO_NODE)) => Ok(None),
             Err(error) => Err(error),

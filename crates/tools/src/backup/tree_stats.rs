@@ -1,6 +1,6 @@
 //! Reads the stats of many znodes in few round trips, over a session of its own.
 
-use client::tree::{Stat, TreeClient, TreeError};
+use client::tree::{Stat, TreeClient, TreeError, read_stat};
 use std::io::{self, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -43,8 +43,8 @@ impl Stats {
         for window in paths.chunks(WINDOW) {
             self.send(op::EXISTS, window)?;
             for _ in window {
-                let (_, code, body) = self.receive()?;
-                all.push((code == 0).then(|| stat(body)).transpose().map_err(malformed)?);
+                let (_, code, mut body) = self.receive()?;
+                all.push((code == 0).then(|| read_stat(&mut body)).transpose().map_err(malformed)?);
             }
         }
         Ok(all)
@@ -79,22 +79,6 @@ impl Stats {
         let header = frame.int().and_then(|_xid| Ok((frame.long()?, frame.int()?)));
         header.map(|(zxid, code)| (zxid, code, frame)).map_err(malformed)
     }
-}
-
-fn stat(mut from: Reader) -> Result<Stat, Malformed> {
-    Ok(Stat {
-        czxid: from.long()?,
-        mzxid: from.long()?,
-        ctime_ms: from.long()?,
-        mtime_ms: from.long()?,
-        version: from.int()?,
-        cversion: from.int()?,
-        aversion: from.int()?,
-        ephemeral_owner: from.long()?,
-        data_length: from.int()?,
-        num_children: from.int()?,
-        pzxid: from.long()?,
-    })
 }
 
 pub fn lost(error: io::Error) -> TreeError {

@@ -1,6 +1,7 @@
 //! Durations, sizes and listening addresses, as people write them.
 
 use super::Span;
+use kit::cli::units::parse_size;
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
@@ -82,29 +83,13 @@ impl Visitor<'_> for Size {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<u64, E> {
-        bytes(text.trim()).ok_or_else(|| {
+        parse_size(text.trim()).ok_or_else(|| {
             E::custom(format!(
                 "\"{text}\" is not a size; write a number of bytes, or a whole number of KB, MB, \
                  GB, KiB, MiB or GiB"
             ))
         })
     }
-}
-
-fn bytes(text: &str) -> Option<u64> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let unit: u64 = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "b" => 1,
-        "kb" => 1_000,
-        "mb" => 1_000_000,
-        "gb" => 1_000_000_000,
-        "kib" => 1 << 10,
-        "mib" => 1 << 20,
-        "gib" => 1 << 30,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit)
 }
 
 /// Reads `host:port`. A host name is resolved now, to its lowest address, so that a reload finds
