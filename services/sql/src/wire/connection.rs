@@ -48,6 +48,9 @@ const RESET_CONNECTION: u8 = 0x1f;
 
 /// How long the rest of a refused command is read. Closing at once would reset the connection.
 const LINGER: Duration = Duration::from_secs(2);
+/// How long an idle connection outlives the beginning of a planned stop. A pool may have just pinged
+/// it, and would pass the failure of the next statement on to its application.
+const STOP_GRACE: Duration = Duration::from_millis(250);
 
 struct Connection {
     packets: Packets,
@@ -59,9 +62,9 @@ struct Connection {
     last_statement_id: u32,
     /// When a silent client is closed. Postponing a timer costs less than starting one.
     idle: Pin<Box<Sleep>>,
-    /// Held during a command, and while the session has unfinished work.
+    /// Held until the connection ends or dumps the binlog.
     stop_guard: Option<kit::resources::StopGuard>,
-    /// Ends when a planned stop begins.
+    /// Ends [`STOP_GRACE`] after a planned stop has found the connection idle.
     stop: handle::Later<()>,
 }
 
@@ -85,8 +88,11 @@ pub async fn run(
         statements,
         last_statement_id,
         idle,
-        stop_guard: None,
-        stop: Box::pin(async move { client.until_stop().await }),
+        stop_guard: client.delay_stop(),
+        stop: Box::pin(async move {
+            client.until_stop().await;
+            sleep(STOP_GRACE).await;
+        }),
     };
     connection.packets.input.charge_to(&connection.session.memory.account);
     connection.ok();
@@ -128,9 +134,6 @@ impl From<Malformed> for Error {
 impl Connection {
     /// Fails with what the client is told before the connection closes, if anything.
     async fn next_command(&mut self) -> Result<Bytes, Option<Error>> {
-        if !has_unfinished_work(&self.session) {
-            self.stop_guard = None;
-        }
         self.packets.output.sequence = 0;
         let variables = &self.session.variables;
         self.idle.as_mut().reset(Instant::now() + variables.idle_timeout());
@@ -138,7 +141,7 @@ impl Connection {
             biased;
             read = self.packets.read(variables.packet_max()) => read.map_err(read_error),
             () = &mut self.idle => Err(None),
-            () = &mut self.stop, if self.stop_guard.is_none() => Err(None),
+            () = &mut self.stop, if !has_unfinished_work(&self.session) => Err(None),
             () = self.session.process.killed() => Err(None),
             why = self.session.memory.account.interrupted() => Err(Some(connection_closed(why))),
         }
@@ -146,15 +149,17 @@ impl Connection {
 
     async fn dispatch(&mut self, mut fields: Reader) -> Result<()> {
         self.stop_guard = self.stop_guard.take().or_else(|| self.peer.client.delay_stop());
-        if self.stop_guard.is_none() {
+        match fields.u8()? {
             // Pools take a closed connection for a failed ping, but pass on an error.
-            if fields.u8()? == PING {
+            PING if self.peer.client.delay_stop().is_none()
+                && !has_unfinished_work(&self.session) =>
+            {
                 self.session.process.kill(false);
                 return Ok(());
             }
-            return Err(self.fatal(Error::new(1053, "Server shutdown in progress")));
-        }
-        match fields.u8()? {
+            _ if self.stop_guard.is_none() => {
+                return Err(self.fatal(Error::new(1053, "Server shutdown in progress")));
+            }
             QUERY => return self.query(&fields.rest()).await,
             STMT_PREPARE => return self.prepare(&fields.rest()).await,
             STMT_EXECUTE => return self.execute(fields).await,
