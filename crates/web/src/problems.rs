@@ -80,7 +80,8 @@ fn of_peer(peer: &NodeStatus, links: &[LinkStatus]) -> Vec<Problem> {
         let why = link.filter(|link| !link.trouble.is_empty());
         let why =
             why.map(|link| format!(" ({}: {})", link.address, link.trouble)).unwrap_or_default();
-        let help = "start it again: underpin server. If its disk is lost: underpin node replace";
+        let help = "start it again: underpin server. If it runs, check its machine and its network. \
+                    If its disk is lost: underpin node replace";
         return vec![problem(false, format!("{node} is down{why}"), help)];
     }
     let offset = peer.clock_offset_ms.filter(|offset| offset.unsigned_abs() > OFFSET_MS_MAX);
