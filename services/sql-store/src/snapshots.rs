@@ -55,6 +55,8 @@ pub async fn catch_up(client: &Arc<Client>, timestamp: u64) -> Result<()> {
     while is_behind() {
         let _alone = client.snapshots.catching_up.lock().await;
         if is_behind() {
+            // The manager keeps the answer's snapshot until a heartbeat says that it has ended.
+            let _pin = client.pin_next();
             Box::pin(ask(client, None)).await?;
         }
     }

@@ -12,6 +12,7 @@ use crate::lanes::{self, Traces};
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, Version,
 };
+use crate::nodes::{self, NodeRequest};
 use crate::{Error, Result, feed};
 use base::KeyRange;
 use bytes::Bytes;
@@ -31,7 +32,7 @@ const TICKS_BETWEEN_SWEEPS: u64 = 60;
 /// their commits.
 pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
     if awaits_nodes {
-        manager.db.sleep(manager.options.resolve_timeout).await;
+        await_nodes(&manager).await;
     }
     // When which timestamp was the newest, oldest first.
     let mut history: VecDeque<(Duration, u64)> = VecDeque::new();
@@ -62,6 +63,22 @@ pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
         // After any error, the next round tries again.
         if let Err(Error::Internal(why)) = round.await {
             tracing::warn!("old SQL data was not collected: {why}");
+        }
+    }
+}
+
+/// Waits until all nodes answer, or for `resolve_timeout`. A node that answers also sends heartbeats,
+/// so the manager then hears of its snapshots within `client_timeout`.
+async fn await_nodes(manager: &Manager) {
+    let (db, options, tick) = (&manager.db, &manager.options, manager.options.tick());
+    let deadline = db.now() + options.resolve_timeout;
+    while let Some(peers) = manager.peers.as_ref().filter(|_| db.now() < deadline) {
+        db.sleep(tick).await;
+        let answers = nodes::ask_all::<u64>(peers, NodeRequest::Identify, tick).await;
+        if answers.iter().all(|(_, client)| client.is_some()) {
+            let until = &mut manager.state().applier.floor_stays_until;
+            *until = (db.now() + options.client_timeout).min(*until);
+            return;
         }
     }
 }

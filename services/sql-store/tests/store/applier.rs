@@ -11,14 +11,16 @@ use kit::metrics::Registry;
 use std::sync::Arc;
 use std::time::Duration;
 use underpin_sql_store::Isolation::RepeatableRead;
-use underpin_sql_store::{Error, KeyRange, Options, Store, View};
+use underpin_sql_store::{
+    Direction, Error, KeyRange, Options, Part, Pieces, Shard, Step, Store, View,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TAIL_BYTES: usize = 64 << 10;
 
 /// Three nodes whose applier has started. The first is the manager.
 struct Cluster {
-    _network: Network,
+    network: Network,
     shards: Arc<Sharded>,
     stores: [Store; 3],
     processes: [Process; 3],
@@ -41,7 +43,7 @@ impl Cluster {
         for _ in 0..2 {
             set(&stores[0], "first", None).await;
         }
-        Cluster { _network: network, shards, stores, processes, metrics }
+        Cluster { network, shards, stores, processes, metrics }
     }
 
     async fn stored(&self, kinds: &str) -> usize {
@@ -95,6 +97,44 @@ fn a_long_snapshot_stays_whole_and_does_not_overfill_the_tail() {
         drop(reader);
         sleep(MINUTE).await;
         assert_eq!(cluster.stored("dgu").await, all(&other.begin(RepeatableRead)).await.len());
+    });
+}
+
+#[test]
+fn an_idle_node_that_has_run_a_fragment_does_not_hold_the_applier_back() {
+    run(async {
+        let cluster = Cluster::start(false).await;
+        let [reader, idle, _] = &cluster.stores;
+        idle.serve_fragments(|_, _, answer| async { Some(Step { answer, resume: None }) });
+        reader.place(vec![Shard { keys: KeyRange::all(), leader: Some(2) }]);
+        for key in ["k1", "k2", "k3"] {
+            set(reader, key, Some("row")).await;
+        }
+        sleep(10 * SECOND).await;
+        let (txn, keys) = (reader.begin(RepeatableRead), KeyRange::of_prefix(b"k"));
+        let mut scan = txn.scan(keys, Direction::Forward, View::Snapshot).expecting(1);
+        scan.next_page().await.unwrap();
+        let mut pieces = Pieces::of(&scan).await.unwrap().unwrap();
+        pieces.send(Some(b("fragment")), false);
+        assert!(matches!(pieces.next().await, Ok(Some(Part::Remote { node: 2, .. }))));
+        drop((pieces, scan, txn));
+        set(reader, "later", Some("row")).await;
+        sleep(10 * SECOND).await;
+        assert_eq!(cluster.stored("w").await, 64, "the redo records are applied and deleted");
+    });
+}
+
+#[test]
+fn a_node_that_misses_a_takeover_holds_the_applier_back_only_until_it_answers() {
+    run(async {
+        let cluster = Cluster::start(false).await;
+        let [first, second, _] = &cluster.stores;
+        cluster.processes[2].pause(15 * SECOND);
+        first.stop();
+        cluster.network.remove(1);
+        set(second, "k", Some("row")).await;
+        sleep(40 * SECOND).await;
+        assert_eq!(cluster.stored("d").await, 1);
     });
 }
 
