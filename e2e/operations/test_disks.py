@@ -54,8 +54,10 @@ def test_full_disks(tmp_path, cause):
         services = Services(cluster)
         tables = ["big (id SERIAL, v LONGBLOB)", "small (id SERIAL)", "old (id SERIAL)"]
         cluster.sql(*[f"CREATE TABLE shop.{table}" for table in tables])
-        cluster.sql("INSERT INTO shop.old VALUES (1), (2)")
+        cluster.sql("INSERT INTO shop.old VALUES (1), (2)", "CREATE INDEX i ON shop.old (id)")
+        cluster.sql("CREATE VIEW shop.v AS SELECT 1", "CREATE DATABASE vacant")
         cluster.sql(f"INSERT INTO shop.big (v) VALUES (X'{os.urandom(CHUNK).hex()}')")
+        cluster.sql(*["INSERT INTO shop.big (v) SELECT v FROM shop.big"] * 2)
         cluster.run("topic", "create", "big")
         cluster.run("topic", "create", "old")
         assert cluster.s3("PUT", "media/old", b"x" * 100_000)[0] == 200
@@ -86,6 +88,11 @@ def test_full_disks(tmp_path, cause):
                 insert(cluster)
             assert cluster.s3("DELETE", "media/old")[0] == 204
             assert cluster.sql("DELETE FROM shop.old WHERE id = 1", "TABLE shop.old") == [(2,)]
+            with pytest.raises(pymysql.MySQLError, match=r"1114.*smaller batches"):
+                cluster.sql("DELETE FROM shop.big")
+            cluster.run("archive", "run", tmp_path / "archive", "--once")
+            cluster.run("archive", "forget", tmp_path / "archive")
+            cluster.sql("DROP INDEX i ON shop.old", "DROP VIEW shop.v", "DROP DATABASE vacant")
             cluster.sql("TRUNCATE shop.old", "DROP TABLE shop.old")
             cluster.run("topic", "delete", "old")
 
