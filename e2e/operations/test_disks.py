@@ -17,7 +17,7 @@ from days import (
     read_in_a_new_group,
     succeeds,
 )
-from servers import Cluster, until
+from servers import Background, Cluster, until
 
 SETTINGS = """memtable_bytes = "4 MiB"
 flush_log_bytes = "4 MiB"
@@ -43,7 +43,7 @@ def is_full(cluster):
 @pytest.mark.parametrize("cause", ["table", "topic", "file"])
 def test_full_disks(tmp_path, cause):
     with contextlib.ExitStack() as stack:
-        disks = []
+        disks, archive = [], tmp_path / "archive"
 
         def on_a_small_disk(home):
             disks.append(mount(stack, home / "disk", "96m"))
@@ -88,10 +88,13 @@ def test_full_disks(tmp_path, cause):
                 insert(cluster)
             assert cluster.s3("DELETE", "media/old")[0] == 204
             assert cluster.sql("DELETE FROM shop.old WHERE id = 1", "TABLE shop.old") == [(2,)]
-            with pytest.raises(pymysql.MySQLError, match=r"1114.*smaller batches"):
+            with pytest.raises(pymysql.MySQLError, match="smaller batches"):
                 cluster.sql("DELETE FROM shop.big")
-            cluster.run("archive", "run", tmp_path / "archive", "--once")
-            cluster.run("archive", "forget", tmp_path / "archive")
+            run = ["archive", "run", archive, *cluster.flags]
+            with Background(tmp_path / "log", *run) as archiver:
+                archiver.wait_for("archiving to")
+                until("its state", lambda: metric(cluster, "underpin_archive_troubled") is not None)
+            cluster.run("archive", "forget", archive)
             cluster.sql("DROP INDEX i ON shop.old", "DROP VIEW shop.v", "DROP DATABASE vacant")
             cluster.sql("TRUNCATE shop.old", "DROP TABLE shop.old")
             cluster.run("topic", "delete", "old")

@@ -136,8 +136,11 @@ impl SnapshotRead {
 
     fn lost(&mut self) -> Failed {
         self.is_lost = true;
-        Failed::new(Exit::Unavailable, "a node was lost while its keys were read")
-            .help("start the backup again; a backup to a file retries automatically")
+        Failed::new(
+            Exit::Unavailable,
+            "a node was lost while its keys were read, or its disk is full",
+        )
+        .help("start the backup again; a backup to a file retries automatically")
     }
 
     /// Nobody reads any more.
