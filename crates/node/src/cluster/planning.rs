@@ -115,10 +115,12 @@ impl View<'_> {
             let draining = self.map.draining.contains(&node);
             let known = record.incarnation.0 != 0;
             let load = loads.get(&node);
+            // A node with a full disk would give every leadership back at once.
+            let is_full = self.store.disk_space.is_full(self.core, node);
             Machine {
                 node,
                 capacity: load.map_or(mean_disk, |it| it.usage.disk_bytes),
-                lead_share: load.map_or(FULL_SHARE, |it| it.lead_share),
+                lead_share: if is_full { 1 } else { load.map_or(FULL_SHARE, |it| it.lead_share) },
                 is_strained: can_spare && is_strained(node),
                 zone: self.map.zone_of(node).to_owned(),
                 takes: known && silent.is_none() && !draining,

@@ -545,3 +545,16 @@ fn a_script_may_make_a_large_value_and_delete_it_again() {
         "for n = 1, 900 do redis.call('SADD', 'tmp', n) end return redis.call('DEL', 'tmp')";
     assert_eq!(one(cluster, 1, bucket, command(&["EVAL", script, "1", "tmp"])), Answer::Integer(1));
 }
+
+/// It would refuse writes until it has given the leadership back.
+#[test]
+fn a_node_with_a_full_disk_is_given_no_leaderships() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    make(&mut cluster, "wide", 9, 3);
+    room(&mut cluster, NodeId(3), Room::Reserve);
+    let mut terms_after_a_minute = || {
+        cluster.run_until(cluster.now + 60_000 * MILLISECOND);
+        Vec::from_iter(spans(&cluster, 1).iter().map(|shard| shard.term))
+    };
+    assert_eq!(terms_after_a_minute(), terms_after_a_minute());
+}
