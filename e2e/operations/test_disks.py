@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import subprocess
 import time
 
 import pymysql
@@ -17,7 +18,7 @@ from days import (
     read_in_a_new_group,
     succeeds,
 )
-from servers import Cluster, until
+from servers import Background, Cluster, until
 
 SETTINGS = """memtable_bytes = "4 MiB"
 flush_log_bytes = "4 MiB"
@@ -36,6 +37,14 @@ def append(cluster):
     produce(cluster, "big", [os.urandom(CHUNK) for _ in range(5)])
 
 
+def refusal_of(work, *arguments):
+    try:
+        work(*arguments)
+    except pymysql.MySQLError as error:
+        return str(error)
+    return None
+
+
 def is_full(cluster):
     return not succeeds(cluster.sql, "INSERT INTO shop.small VALUES ()")
 
@@ -43,7 +52,7 @@ def is_full(cluster):
 @pytest.mark.parametrize("cause", ["table", "topic", "file"])
 def test_full_disks(tmp_path, cause):
     with contextlib.ExitStack() as stack:
-        disks = []
+        disks, archive = [], tmp_path / "archive"
 
         def on_a_small_disk(home):
             disks.append(mount(stack, home / "disk", "96m"))
@@ -54,8 +63,10 @@ def test_full_disks(tmp_path, cause):
         services = Services(cluster)
         tables = ["big (id SERIAL, v LONGBLOB)", "small (id SERIAL)", "old (id SERIAL)"]
         cluster.sql(*[f"CREATE TABLE shop.{table}" for table in tables])
-        cluster.sql("INSERT INTO shop.old VALUES (1), (2)")
+        cluster.sql("INSERT INTO shop.old VALUES (1), (2)", "CREATE INDEX i ON shop.old (id)")
+        cluster.sql("CREATE VIEW shop.v AS SELECT 1", "CREATE DATABASE vacant")
         cluster.sql(f"INSERT INTO shop.big (v) VALUES (X'{os.urandom(CHUNK).hex()}')")
+        cluster.sql(*["INSERT INTO shop.big (v) SELECT v FROM shop.big"] * 2)
         cluster.run("topic", "create", "big")
         cluster.run("topic", "create", "old")
         assert cluster.s3("PUT", "media/old", b"x" * 100_000)[0] == 200
@@ -82,10 +93,18 @@ def test_full_disks(tmp_path, cause):
             until("full disks", stays_full, pause=0)
             assert read_in_a_new_group(cluster, "events") == b"0"
             assert cluster.s3("GET", "media/old")[2] == b"x" * 100_000
-            with pytest.raises(pymysql.MySQLError, match="1114"):
-                insert(cluster)
+            assert "1114" in until("a refusal", lambda: refusal_of(insert, cluster))
             assert cluster.s3("DELETE", "media/old")[0] == 204
             assert cluster.sql("DELETE FROM shop.old WHERE id = 1", "TABLE shop.old") == [(2,)]
+            # Collected garbage can make room at any time, and then the rows are simply gone.
+            refusal = refusal_of(cluster.sql, "DELETE FROM shop.big")
+            assert "smaller batches" in refusal if refusal else not cluster.sql("TABLE shop.big")
+            run = ["archive", "run", archive, *cluster.flags]
+            with Background(tmp_path / "log", *run) as archiver:
+                archiver.wait_for("archiving to")
+                until("its state", lambda: metric(cluster, "underpin_archive_troubled") is not None)
+            cluster.run("archive", "forget", archive)
+            cluster.sql("DROP INDEX i ON shop.old", "DROP VIEW shop.v", "DROP DATABASE vacant")
             cluster.sql("TRUNCATE shop.old", "DROP TABLE shop.old")
             cluster.run("topic", "delete", "old")
 
@@ -98,5 +117,8 @@ def test_full_disks(tmp_path, cause):
                 (disk / "foreign").unlink()
             services.await_writes()
             print(f"{cause}: all services write {time.monotonic() - began:.1f} s later")
+            # The node that was full first may have spent its reserve on the others' writes.
+            for disk in disks if cause == "table" else []:
+                subprocess.run(["mount", "-o", "remount,size=160m", disk], check=True)
             await_no_problem(cluster)
             assert metric(cluster, "underpin_disk_full") == 0

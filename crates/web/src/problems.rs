@@ -53,7 +53,7 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
     let peers = status.nodes.iter().filter(is_full).map(|peer| peer.node);
     found.extend(status.disk_full.then_some(node).into_iter().chain(peers).map(|node| {
         let help = "drop tables, topics, objects or keys, or make the disk larger; writes resume \
-                    automatically";
+                    automatically. A node that stays full alone needs a larger disk";
         problem(true, format!("the disk of {node} is full"), help)
     }));
     if status.time_ahead_ms > 0 {
@@ -62,7 +62,7 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
             "the cluster's time is {ahead} ahead of the nodes' clocks, and returns within {lasts}"
         );
         let help = "check that the clocks are right now. Until then, use TTLs instead of absolute \
-                    times of expiry in scripts and for the fields of hashes";
+                    times of expiry in scripts";
         found.push(problem(false, what, help));
     }
     found.extend(status.upgrade().map(|(what, help)| problem(false, what, help)));
@@ -80,7 +80,8 @@ fn of_peer(peer: &NodeStatus, links: &[LinkStatus]) -> Vec<Problem> {
         let why = link.filter(|link| !link.trouble.is_empty());
         let why =
             why.map(|link| format!(" ({}: {})", link.address, link.trouble)).unwrap_or_default();
-        let help = "start it again: underpin server. If its disk is lost: underpin node replace";
+        let help = "start it again: underpin server. If it runs, check its machine and its network. \
+                    If its disk is lost: underpin node replace";
         return vec![problem(false, format!("{node} is down{why}"), help)];
     }
     let offset = peer.clock_offset_ms.filter(|offset| offset.unsigned_abs() > OFFSET_MS_MAX);

@@ -74,6 +74,7 @@ struct State {
     encoder: Option<EventEncoder>,
     changes_catalog: bool,
     changes_counter: bool,
+    uses_reserve: bool,
     branch: Option<BranchStep>,
     /// The newest values of keys that were read ahead under a lock.
     prefetched: BTreeMap<Bytes, Option<Bytes>>,
@@ -413,6 +414,11 @@ impl Transaction {
         self.state().buffer.destroys.push(range);
     }
 
+    /// Lets a small commit that removes something succeed on full disks, although it also writes.
+    pub fn use_reserve(&self) {
+        self.state().uses_reserve = true;
+    }
+
     /// Whether it has anything to commit.
     pub fn has_writes(&self) -> bool {
         !self.state().buffer.is_empty()
@@ -650,6 +656,7 @@ impl Transaction {
     ) -> Result<Committed> {
         let client = &self.0.session.client;
         let destroys = std::mem::take(&mut state.buffer.destroys);
+        let needs_room = destroys.is_empty() && !state.uses_reserve;
         let State {
             buffer, encoder, while_held, requires, changes_catalog, branch, unread, ..
         } = state;
@@ -664,7 +671,7 @@ impl Transaction {
                 bytes += size(&write);
                 some.push(write);
             }
-            if destroys.is_empty() && some.iter().any(|(_, value)| value.is_some()) {
+            if needs_room && some.iter().any(|(_, value)| value.is_some()) {
                 client.db.check_room()?;
             }
             let needs_lock = |key: &&Bytes| {
