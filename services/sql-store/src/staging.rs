@@ -2,9 +2,7 @@
 //! bucket in chunks, which have no effect until it commits.
 
 use crate::layout::feed::CHUNK_BYTES;
-use crate::layout::queue;
-use crate::layout::{self, Field, HolderId, KeyWrite, Staged};
-use crate::layout::{fits, size};
+use crate::layout::{self, Field, HolderId, KeyWrite, Staged, fits, queue, size};
 use crate::message::Body;
 use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result};
 use base::ClusterVersion;

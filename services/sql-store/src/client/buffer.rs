@@ -38,8 +38,10 @@ pub struct Buffer {
     /// The number of the first write in the log.
     first: u64,
     log: Vec<(KeyWrite, Option<usize>)>,
-    /// The place of each key's last write.
+    /// The place of each key's last write among the first `indexed` ones. Only reads bring it up to
+    /// date, since sorting all writes at the end costs much less.
     index: BTreeMap<Bytes, usize>,
+    indexed: usize,
     log_bytes: usize,
     write_bytes: usize,
     events: EventLog,
@@ -51,12 +53,11 @@ impl Buffer {
     pub fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
         fits("key", key.len(), KEY_BYTES_MAX)?;
         fits("value", value.as_ref().map_or(0, Bytes::len), VALUE_BYTES_MAX)?;
-        let write = (key.clone(), value);
+        let write = (key, value);
         self.make_room(size(&write))?;
         self.write_bytes += size(&write);
         self.log_bytes += size(&write);
-        let previous = self.index.insert(key, self.log.len());
-        self.log.push((write, previous));
+        self.log.push((write, None));
         Ok(())
     }
 
@@ -102,13 +103,15 @@ impl Buffer {
 
     pub fn rollback_to(&mut self, savepoint: Savepoint) {
         let kept = self.log.len().min(savepoint.writes.saturating_sub(self.first) as usize);
-        for (write, previous) in self.log.drain(kept..).rev() {
+        for (place, (write, previous)) in (kept..self.log.len()).zip(self.log.drain(kept..)).rev() {
             self.log_bytes -= size(&write);
             match previous {
+                _ if place >= self.indexed => None,
                 Some(place) => self.index.insert(write.0, place),
                 None => self.index.remove(&write.0),
             };
         }
+        self.indexed = self.indexed.min(kept);
         if let Some((directory, _)) =
             self.overflow.as_ref().filter(|_| savepoint.writes < self.first)
         {
@@ -122,7 +125,8 @@ impl Buffer {
     }
 
     /// The last write of a key, if there is one.
-    pub fn get(&self, key: &[u8]) -> Result<Option<Option<Bytes>>> {
+    pub fn get(&mut self, key: &[u8]) -> Result<Option<Option<Bytes>>> {
+        self.update_index();
         if let Some(place) = self.index.get(key) {
             return Ok(Some(self.log[*place].0.1.clone()));
         }
@@ -133,12 +137,13 @@ impl Buffer {
     /// The first writes in a range that is not empty, as they were at a savepoint, and whether more
     /// may follow. They end at `limit`, or once so much has been read as [`RANGE_BYTES`] allows.
     pub fn range(
-        &self,
+        &mut self,
         range: &KeyRange,
         direction: Direction,
         at: Savepoint,
         limit: usize,
     ) -> Result<(Vec<KeyWrite>, bool)> {
+        self.update_index();
         let end = range.end.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let places = self.index.range::<Bytes, _>((Bound::Included(&range.start), end));
         let write_then = |(_, last): (&Bytes, &usize)| {
@@ -171,10 +176,30 @@ impl Buffer {
         mut self,
         encoder: Option<EventEncoder>,
     ) -> Result<(Merged, EncodedEvents)> {
-        let last = |place: usize| std::mem::take(&mut self.log[place].0);
-        let recent = self.index.into_values().map(last).collect();
+        let mut places = self.sorted_places();
+        places.dedup_by_key(|place| &self.log[*place].0.0);
+        let recent =
+            places.into_iter().map(|place| std::mem::take(&mut self.log[place].0)).collect();
         let writes = self.spilled.range(&KeyRange::all(), Direction::Forward, u64::MAX, recent)?;
         Ok((writes, self.events.into_events(encoder)))
+    }
+
+    fn update_index(&mut self) {
+        for (place, ((key, _), previous)) in (self.indexed..).zip(&mut self.log[self.indexed..]) {
+            *previous = self.index.insert(key.clone(), place);
+        }
+        self.indexed = self.log.len();
+    }
+
+    /// The places of all writes by their keys, and those of one key from its last one back.
+    fn sorted_places(&self) -> Vec<usize> {
+        let mut places = Vec::from_iter(self.index.values().flat_map(|last| self.places(*last)));
+        places.extend(self.indexed..self.log.len());
+        // This sort only merges what is in order already.
+        places.sort_by(|one, other| {
+            self.log[*one].0.0.cmp(&self.log[*other].0.0).then(other.cmp(one))
+        });
+        places
     }
 
     /// The places of a key's writes, from its last one back.
@@ -196,10 +221,10 @@ impl Buffer {
                 let (key, value) = self.log[place].0.clone();
                 Record { key, number: self.first + place as u64, value }
             };
-            let records = self.index.values().flat_map(|last| self.places(*last)).map(record);
+            let records = self.sorted_places().into_iter().map(record);
             let (mut spilled, end) = (self.spilled.clone(), self.savepoint().writes);
             spilled.add(directory, records, self.first..end)?;
-            (self.spilled, self.first, self.log_bytes) = (spilled, end, 0);
+            (self.spilled, self.first, self.log_bytes, self.indexed) = (spilled, end, 0, 0);
             self.log.clear();
             self.index.clear();
         }

@@ -11,8 +11,7 @@
 //!
 //! The sender's pin keeps the snapshot's versions, so the sender checks that pin after each answer.
 
-use crate::client::Client;
-use crate::client::snapshots;
+use crate::client::{Client, snapshots};
 use crate::layout::{self, BUCKET, Field, fields};
 use crate::{Direction, Result, Scan, Snapshot, Transaction, View, locked};
 use base::KeyRange;

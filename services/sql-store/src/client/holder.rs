@@ -1,12 +1,10 @@
 //! A node's side of a holder: its requests for locks and ids.
 
-use crate::client::Client;
 use crate::client::holder_state::{HolderState, Lease, Phase};
-use crate::client::snapshots;
+use crate::client::{Client, snapshots};
 use crate::layout::{self, HolderId};
-use crate::lock::LockSet;
-use crate::lock::Target;
 use crate::lock::spilled::SpilledLocks;
+use crate::lock::{LockSet, Target};
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
 };

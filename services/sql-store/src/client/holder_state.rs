@@ -1,8 +1,7 @@
 //! What a node knows about one of its holders, and reports to a new manager.
 
-use crate::lock::LockSet;
-use crate::lock::Target;
 use crate::lock::spilled::SpilledLocks;
+use crate::lock::{LockSet, Target};
 use crate::message::nodes::Reported;
 use crate::message::{Claim, DeferredLocks};
 use crate::{Direction, KeyRange, Mode, Snapshot, locked};

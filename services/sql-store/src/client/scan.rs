@@ -1,8 +1,7 @@
 //! Reads a range page by page, and lays the tail and the transaction's own writes over it.
 
 use crate::client::tail::{Block, Cached, Mark, Overlay};
-use crate::client::versions;
-use crate::client::{Client, Pin};
+use crate::client::{Client, Pin, versions};
 use crate::layout::{self, BUCKET, Field, Row, Version, merge, size};
 use crate::lock::Target;
 use crate::locked;

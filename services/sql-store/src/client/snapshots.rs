@@ -5,8 +5,7 @@
 //! who arrive during it share the next one, which begins after their arrival and so has every commit
 //! that was acknowledged before.
 
-use crate::client::previous;
-use crate::client::{Client, Taken};
+use crate::client::{Client, Taken, previous};
 use crate::message::{DeferredLocks, Reading, Reply, Request};
 use crate::{Result, Snapshot, locked};
 use handle::Pending;

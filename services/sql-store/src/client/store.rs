@@ -1,11 +1,8 @@
 //! The entry point: one [`Store`] on each node.
 
-use crate::client::Client;
-use crate::client::fragments;
-use crate::client::node_calls;
 use crate::client::route::Route;
-use crate::layout::feed;
-use crate::layout::{BUCKET, HEAD};
+use crate::client::{Client, fragments, node_calls};
+use crate::layout::{BUCKET, HEAD, feed};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction};

@@ -1,17 +1,13 @@
 //! A transaction: its snapshot, its locks and its buffered writes.
 
 use crate::client::buffer::Buffer;
-use crate::client::commit;
 use crate::client::events::EventEncoder;
 use crate::client::holder::Holder;
 use crate::client::tail::Value;
 use crate::client::timeouts::{self, WhileHeld};
-use crate::client::versions;
-use crate::client::{Client, Pin};
-use crate::layout::queue;
-use crate::layout::{HolderId, KeyWrite, fits, size};
-use crate::lock::LockSet;
-use crate::lock::Target;
+use crate::client::{Client, Pin, commit, versions};
+use crate::layout::{HolderId, KeyWrite, fits, queue, size};
+use crate::lock::{LockSet, Target};
 use crate::message::{BranchStep, CommitRequest, CounterChange, Submission};
 use crate::staging::Stager;
 use crate::{
@@ -221,7 +217,7 @@ impl Transaction {
             }
             let snapshot = self.source(view).await?;
             let mut known: Vec<_> = {
-                let State { buffer, prefetched, .. } = &*self.open()?;
+                let State { buffer, prefetched, .. } = &mut *self.open()?;
                 let fetched = |key| prefetched.get(key).filter(|_| view == View::Newest).cloned();
                 let known = keys.iter().map(|key| Ok(buffer.get(key)?.or_else(|| fetched(key))));
                 known.collect::<Result<_>>()?
@@ -550,8 +546,8 @@ impl Transaction {
         Wait::For(self.state().lock_timeout.unwrap_or(LOCK_TIMEOUT))
     }
 
-    pub(crate) fn with_buffer<T>(&self, read: impl FnOnce(&Buffer) -> Result<T>) -> Result<T> {
-        read(&self.open()?.buffer)
+    pub(crate) fn with_buffer<T>(&self, read: impl FnOnce(&mut Buffer) -> Result<T>) -> Result<T> {
+        read(&mut self.open()?.buffer)
     }
 
     /// The snapshot that a read uses, or `None` for the newest state.

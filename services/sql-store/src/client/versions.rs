@@ -5,8 +5,7 @@
 
 use crate::client::tail::Value;
 use crate::client::{Pin, snapshot_lost};
-use crate::layout::undo;
-use crate::layout::{self, BUCKET, Field, Undo, Version};
+use crate::layout::{self, BUCKET, Field, Undo, Version, undo};
 use crate::{KEY_BYTES_MAX, Result};
 use bytes::Bytes;
 use futures_util::future::try_join_all;

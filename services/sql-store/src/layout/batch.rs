@@ -1,9 +1,8 @@
 //! One write of the bucket in the making: versions, the ones that they replace, and records.
 
-use crate::layout::queue;
 use crate::layout::slots::Summary;
 use crate::layout::{
-    self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, KeyWrite, Undo, Version,
+    self, BUCKET, BatchRecord, DESTROYED, Decoded, Field, KeyWrite, Undo, Version, queue,
 };
 use crate::{Committed, KeyRange, Options, Snapshot};
 use bytes::Bytes;

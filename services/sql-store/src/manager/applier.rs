@@ -16,11 +16,11 @@
 use super::fences::Fences;
 use super::redo::{Redo, RedoLog};
 use super::{Manager, State, change_tenure};
-use crate::layout::VERSION_BYTES;
 use crate::layout::batch::{Batch, replaced_versions};
 use crate::layout::positions::Positions;
-use crate::layout::slots;
-use crate::layout::{self, Applied, BATCHES, BUCKET, Field, KeyWrite, Undo, Version};
+use crate::layout::{
+    self, Applied, BATCHES, BUCKET, Field, KeyWrite, Undo, VERSION_BYTES, Version, slots,
+};
 use crate::message::CommitRequest;
 use crate::{Error, Options, Result};
 use base::KeyRange;

@@ -8,12 +8,10 @@
 //! The horizon is stored before anything below it is deleted.
 
 use super::{Manager, change_tenure};
-use crate::layout::feed;
 use crate::layout::slots::{self, Traces};
-use crate::layout::undo;
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, UNDO_BLOCKS, Version,
-    delete_keys,
+    delete_keys, feed, undo,
 };
 use crate::message::nodes::{self, NodeRequest};
 use crate::{Error, Result};

@@ -7,8 +7,7 @@
 use super::intervals::Intervals;
 use crate::Mode;
 use crate::layout::HolderId;
-use crate::lock::LockSet;
-use crate::lock::Target;
+use crate::lock::{LockSet, Target};
 use crate::message::SessionId;
 use base::KeyRange;
 use bytes::Bytes;

@@ -6,10 +6,9 @@ use super::locks::LockTable;
 use super::spilled::{Outlines, Wanted};
 use crate::Mode;
 use crate::layout::HolderId;
-use crate::lock::Target;
-use crate::lock::branch;
 use crate::lock::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::lock::spilled::Outline;
+use crate::lock::{Target, branch};
 use crate::message::nodes::{Report, Reported};
 use crate::message::{
     BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, NodeState, SessionId, Ticket,

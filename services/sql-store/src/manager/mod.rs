@@ -38,10 +38,9 @@ pub use queue_watch::QueueWatch;
 
 use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
 use crate::lock::Target;
-use crate::message::previous;
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, NodeState, OnConflict, Reading,
-    Reply, Request, SessionId,
+    Reply, Request, SessionId, previous,
 };
 use crate::signal::Stop;
 use crate::{Error, Mode, Options, Result, Snapshot, locked};

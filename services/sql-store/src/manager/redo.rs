@@ -4,10 +4,8 @@
 //! It also keeps some batches that the shards have, so that a node which asks seldom need not void
 //! its caches.
 
-use crate::layout::VERSION_BYTES;
 use crate::layout::positions::Positions;
-use crate::layout::slots;
-use crate::layout::{BUCKET, Decoded, Field, KeyWrite};
+use crate::layout::{BUCKET, Decoded, Field, KeyWrite, VERSION_BYTES, slots};
 use crate::message::Update;
 use crate::{Result, Snapshot};
 use bytes::Bytes;

@@ -11,10 +11,9 @@
 //! the transaction cannot be published, and writing the same step twice does no harm.
 
 use super::Manager;
-use crate::layout::queue;
 use crate::layout::undo::UndoWriter;
 use crate::layout::{
-    self, BUCKET, DATA, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version,
+    self, BUCKET, DATA, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version, queue,
 };
 use crate::manager::stored_rows::StoredRows;
 use crate::{Error, KeyRange, Result};

@@ -2,9 +2,8 @@
 
 use crate::Mode;
 use crate::layout::{Field, HolderId, fields, variants};
-use crate::lock::Locks;
-use crate::lock::Target;
 use crate::lock::spilled::Outline;
+use crate::lock::{Locks, Target};
 use crate::message::Claim;
 use bytes::Bytes;
 use futures_util::future::join_all;

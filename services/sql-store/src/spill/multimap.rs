@@ -2,8 +2,7 @@
 
 use super::{Directory, Record, Runs};
 use crate::Result;
-use crate::layout::Field;
-use crate::layout::size;
+use crate::layout::{Field, size};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;

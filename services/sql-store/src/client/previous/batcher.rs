@@ -8,10 +8,9 @@
 //! is slow, they do not wait for it.
 
 use crate::client::Client;
-use crate::layout::BUCKET;
 use crate::layout::batch::{Batch, STEPS_IN_BATCH, replaced_versions};
-use crate::layout::queue;
 use crate::layout::slots::{self, COMMITS_IN_BATCH, Slot, Traces};
+use crate::layout::{BUCKET, queue};
 use crate::message::previous::{Admission, BatchRequest, Grant, Intent, Written};
 use crate::message::{Body, CommitRequest, Reply, Request, Submission};
 use crate::{Error, Options, Result, locked};

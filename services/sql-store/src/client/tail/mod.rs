@@ -14,9 +14,8 @@ mod row_cache;
 pub use block::Block;
 pub use range_cache::Cached;
 
-use crate::layout::VERSION_BYTES;
 use crate::layout::positions::Positions;
-use crate::layout::{Decoded, Field, KeyWrite};
+use crate::layout::{Decoded, Field, KeyWrite, VERSION_BYTES};
 use crate::message::Update;
 use crate::{Direction, Options};
 use base::KeyRange;

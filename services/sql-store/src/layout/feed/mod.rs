@@ -10,9 +10,9 @@ mod saved;
 
 pub use entry::FeedEntry;
 
-use crate::layout::delete_keys;
-use crate::layout::slots;
-use crate::layout::{self, BUCKET, EVENTS, FEED, FEED_START, FeedChunk, Field, RUNS};
+use crate::layout::{
+    self, BUCKET, EVENTS, FEED, FEED_START, FeedChunk, Field, RUNS, delete_keys, slots,
+};
 use crate::{Error, Result};
 use bytes::Bytes;
 use entry::{Chunks, Home, PART_CHUNKS};

@@ -3,10 +3,8 @@
 //! Each write of the head adds one [`Run`] for all the batches that it passes.
 
 use crate::layout::batch::Batch;
-use crate::layout::slots;
 use crate::layout::slots::{COMMITS_IN_BATCH, SLOTS};
-use crate::layout::variants;
-use crate::layout::{self, Decoded, Field, RUNS, fields};
+use crate::layout::{self, Decoded, Field, RUNS, fields, slots, variants};
 use crate::{FeedEntry, Snapshot};
 use base::codec::DecodeError;
 use bytes::Bytes;
