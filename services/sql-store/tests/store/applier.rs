@@ -151,7 +151,7 @@ fn a_reader_that_pauses_at_any_step_sees_a_whole_snapshot() {
                 txn.commit().await.unwrap();
             };
             write("old").await;
-            cluster.processes[2].plan(steps, crate::process::Fault::Pause(8 * SECOND));
+            cluster.processes[2].plan(steps, sim::process::Fault::Pause(8 * SECOND));
             let read = reader.database().clone().spawn(async move {
                 let txn = reader.begin(RepeatableRead);
                 [get(&txn, "a").await, txn.get(b"b", View::Snapshot).await.unwrap()]
