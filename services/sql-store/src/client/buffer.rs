@@ -7,9 +7,9 @@
 use crate::client::events::{EncodedEvents, EventEncoder, EventLog};
 use crate::layout::{KeyWrite, fits, size};
 use crate::spill::{Directory, Merged, Record, Runs};
+use crate::{Direction, Result};
 use crate::{
-    Direction, EVENT_BYTES_MAX, KEPT_BYTES_MAX, KEY_BYTES_MAX, Result, TRANSACTION_BYTES_MAX,
-    VALUE_BYTES_MAX,
+    EVENT_BYTES_MAX, KEPT_BYTES_MAX, KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX,
 };
 use base::KeyRange;
 use bytes::Bytes;

@@ -120,7 +120,7 @@ impl Route {
 
     async fn call_with_retries(self: &Arc<Self>, request: Request) -> Result<Reply> {
         let (deadline, tick) = (self.db.now() + self.options.call_timeout, self.options.tick());
-        let mut pause = tick / 200;
+        let mut backoff = base::Backoff::new(tick / 200, tick / 20);
         loop {
             let error = match self.attempt(&request).await {
                 Ok(Reply::Interrupted) if request.is_commit() => {
@@ -140,8 +140,7 @@ impl Route {
             {
                 return Err(error);
             }
-            self.db.sleep(pause).await;
-            pause = (pause * 2).min(tick / 20);
+            self.db.sleep(backoff.advance()).await;
         }
     }
 

@@ -10,10 +10,8 @@ use crate::layout::{HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
 use crate::message::{BranchStep, CommitRequest, CounterChange, Submission};
 use crate::staging::Stager;
-use crate::{
-    Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap, NamedLock,
-    Result, Savepoint, Scan, Session, Snapshot, View, Wait, locked,
-};
+use crate::{Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap};
+use crate::{NamedLock, Result, Savepoint, Scan, Session, Snapshot, View, Wait, locked};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::Pending;

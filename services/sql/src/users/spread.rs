@@ -14,8 +14,6 @@ use tokio::time::{sleep, timeout};
 
 const SERVICE: &str = "sql-accounts";
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The pause before a node is asked again. It doubles each time.
-const PAUSE_FIRST: Duration = Duration::from_millis(1);
 
 /// Answers the other nodes.
 pub fn serve(users: &Arc<Users>) {
@@ -35,13 +33,12 @@ pub fn serve(users: &Arc<Users>) {
 pub async fn await_others(users: &Users, user: &str) {
     let (peers, user) = (&users.context.peers().named(SERVICE), &Bytes::from(user.to_owned()));
     let await_node = |node: u64| async move {
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = base::Backoff::new(Duration::from_millis(1), PATIENCE);
         // A node of an earlier version fails the call.
         while let Ok(theirs) = peers.call(node, user.clone(), PATIENCE).await
             && theirs != digest(users, user).await
         {
-            sleep(pause).await;
-            pause *= 2;
+            sleep(backoff.advance()).await;
         }
     };
     let nodes = peers.nodes().await;

@@ -98,14 +98,13 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
         let (engine, table) = (Arc::clone(engine), Arc::clone(&stored.table));
         engine.store.database().clone().spawn(async move {
             let finish = || async {
-                let mut removal_wait = REMOVAL_WAIT;
+                let mut waits = base::Backoff::new(REMOVAL_WAIT, REMOVAL_WAIT_MAX);
                 loop {
-                    match take_over(&engine, &table, id, removal_wait).await {
+                    match take_over(&engine, &table, id, waits.advance()).await {
                         Ok(true) => return,
                         Ok(false) => {}
                         Err(error) => tracing::debug!(%error, "a rebuild cannot be resumed yet"),
                     }
-                    removal_wait = (removal_wait * 2).min(REMOVAL_WAIT_MAX);
                     sleep(TAKEOVER_PAUSE).await;
                 }
             };
