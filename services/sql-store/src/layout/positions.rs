@@ -89,6 +89,7 @@ impl Positions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::layout::Field;
 
     fn keys(start: &'static str, end: &'static str) -> KeyRange {
         KeyRange { start: start.into(), end: Some(end.into()) }

@@ -166,6 +166,7 @@ pub fn recover(head: &mut Head, mut slots: Vec<Slot>) -> Recovered {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::layout::Field;
 
     fn slot(timestamp: u64, event_bytes: u64, last_id: u64) -> Slot {
         let holder = HolderId { client: 1, number: timestamp };
