@@ -62,6 +62,20 @@ b> create table later (a int);
 b> insert into later values (1);
 select * from later;
 commit;
+# A snapshot that is older than two indexes reads the table without them.
+create table indexed (id int primary key, k int, n int);
+insert into indexed values (1, 1, 1), (2, 2, 2);
+start transaction with consistent snapshot;
+b> update indexed set k = 3 where id = 1;
+b> create index k on indexed (k);
+b> create unique index n on indexed (n);
+select * from indexed where id = 1;
+select * from indexed where k + 0 = 1;
+select id from indexed force index (k) where k = 1;
+update indexed set n = 1 where id = 2;
+update indexed set k = 5 where id = 2;
+commit;
+select id from indexed force index (k) where k = 5;
 # Locks.
 lock tables t read, later write;
 insert into t values (10, 10);

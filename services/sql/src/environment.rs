@@ -65,6 +65,14 @@ impl sql_query::Session for Session {
                 column.generated.take_if(|it| it.stored);
             }
         }
+        if let Relation::Table(table) = &mut relation
+            && !self.plans.hidden_indexes.is_empty()
+        {
+            let table = Arc::make_mut(table);
+            for index in &mut table.indexes {
+                index.invisible |= self.plans.hidden_indexes.contains(&(table.id, index.id));
+            }
+        }
         Ok(Some(relation))
     }
 

@@ -15,7 +15,7 @@ use crate::session::binlog::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
 use crate::session::{CachedPlan, Dependencies, Scope, Session, WRITERS_LOCK, locks};
 use crate::{binlog, forward, planned, syntax, topic_tables};
-use sql_query::schema::{Table, TableKind, TableName};
+use sql_query::schema::{IndexId, Table, TableId, TableKind, TableName};
 use sql_query::{Environment, Outcome, Plan, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
 use sql_types::{Context, Error, Result, Type, Value};
@@ -74,8 +74,12 @@ pub async fn run(
     let (mut attempt, mut is_audited) = (1, false);
     let (last_insert_id, named_locks) =
         (session.diagnostics.last_insert_id, session.locks.named_count());
+    let mut hidden = Vec::new();
     loop {
-        let cached = plan(session, cx, statement, cache.take(), values).await?;
+        let cached = match hidden.is_empty() {
+            true => plan(session, cx, statement, cache.take(), values).await?,
+            false => plan_without(session, cx, statement, &hidden, values)?,
+        };
         let CachedPlan { plan, read_catalog, privileges, .. } = &*cache.insert(cached);
         planned::check_explain(session, statement, privileges)?;
         if !std::mem::replace(&mut is_audited, true) {
@@ -90,24 +94,25 @@ pub async fn run(
             scope.is_autocommit() && plan.columns().is_none() && !statement.assigns_variables();
         let is_autocommit = scope.is_autocommit();
         scope.defers_locks = can_repeat && attempt == 1 && is_plain_write(plan);
-        let result =
-            match open_tables(session, &mut scope, plan.tables(), plan.writes(), *read_catalog)
-                .await
-            {
-                Ok(false) => {
-                    session.transactions.leave(scope, Ok(())).await?;
-                    cx.take_warnings();
-                    continue;
-                }
-                Ok(true) if scope.read_only && plan.locks_for_update() => Err(read_only_error()),
-                Ok(true) => {
-                    execute(session, cx, &scope, plan, values, sink).await.and_then(|done| {
-                        binlog::statements::record(session, cx, &scope.txn, (plan, privileges))?;
-                        Ok(done)
-                    })
-                }
-                Err(error) => Err(error),
+        let tables = plan.tables();
+        let opened =
+            match open_tables(session, &mut scope, tables, plan.writes(), *read_catalog).await {
+                Ok(true) => check_snapshot(session, &scope, tables, &mut hidden).await,
+                other => other,
             };
+        let result = match opened {
+            Ok(false) => {
+                session.transactions.leave(scope, Ok(())).await?;
+                cx.take_warnings();
+                continue;
+            }
+            Ok(true) if scope.read_only && plan.locks_for_update() => Err(read_only_error()),
+            Ok(true) => execute(session, cx, &scope, plan, values, sink).await.and_then(|done| {
+                binlog::statements::record(session, cx, &scope.txn, (plan, privileges))?;
+                Ok(done)
+            }),
+            Err(error) => Err(error),
+        };
         // Without those locks, an error may be due to an outdated definition.
         let result = scope.txn.take_deferred_locks().await.map_err(store_error).and(result);
         let mut outcome = match session.transactions.leave(scope, result).await {
@@ -205,7 +210,7 @@ pub async fn open_tables(
     if writes {
         session.locks.fence(&scope.txn);
     }
-    check_snapshot(session, scope, tables).await.map(|()| true)
+    Ok(true)
 }
 
 /// Whether a plan changes only stored tables, and runs no program.
@@ -306,6 +311,26 @@ async fn plan(
     }
 }
 
+/// A plan for one run that reads none of the `hidden` indexes.
+fn plan_without(
+    session: &mut Session,
+    cx: &Context,
+    statement: &Statement,
+    hidden: &[(TableId, IndexId)],
+    values: &[Value],
+) -> Result<CachedPlan> {
+    session.plans.hidden_indexes = hidden.to_vec();
+    let (plan, Dependencies { privileges, read_catalog, .. }) = session.plan(statement, cx, values);
+    session.plans.hidden_indexes.clear();
+    // It could be planned with them, so it names one or searches by one.
+    let plan = plan.map_err(|_| definition_changed())?;
+    Ok(CachedPlan { plan, valid_for: None, privileges, read_catalog })
+}
+
+fn definition_changed() -> Error {
+    Error::new(1412, "Table definition has changed, please retry transaction")
+}
+
 async fn lock_definitions(
     session: &mut Session,
     scope: &Scope,
@@ -333,26 +358,31 @@ async fn lock_definitions(
     Ok(())
 }
 
-/// Fails if the transaction's snapshot is older than the data of one of the tables.
-async fn check_snapshot(
+/// Fails if the transaction's snapshot is older than the rows of one of the tables. Returns false
+/// if it lacks indexes that are not yet `hidden`, and adds them.
+pub async fn check_snapshot(
     session: &Session,
     scope: &Scope,
     tables: &[(Arc<Table>, bool)],
-) -> Result<()> {
-    let catalog = &session.catalog;
-    if scope.txn.snapshot_taken().is_none_or(|taken| taken.catalog_version >= catalog.version) {
-        return Ok(());
+    hidden: &mut Vec<(TableId, IndexId)>,
+) -> Result<bool> {
+    let (catalog, known) = (&session.catalog, hidden.len());
+    if scope.txn.snapshot_taken().is_none_or(|taken| taken.catalog_version >= catalog.version)
+        || tables.iter().all(|(table, _)| table.temporary)
+    {
+        return Ok(true);
     }
     let generation = scope.txn.get(&GENERATION, View::Snapshot).await.map_err(store_error)?;
     let generation = stored::generation(generation)?;
-    let stored = tables.iter().filter(|(table, _)| !table.temporary);
-    if stored
-        .filter_map(|(table, _)| catalog.table(&table.name))
-        .any(|it| it.complete_since > generation)
-    {
-        return Err(Error::new(1412, "Table definition has changed, please retry transaction"));
+    let tables = tables.iter().filter(|(table, _)| !table.temporary);
+    for stored in tables.filter_map(|(table, _)| catalog.table(&table.name)) {
+        for index in stored.indexes_newer_than(generation).ok_or_else(definition_changed)? {
+            if !hidden.contains(&(stored.table.id, index)) {
+                hidden.push((stored.table.id, index));
+            }
+        }
     }
-    Ok(())
+    Ok(hidden.len() == known)
 }
 
 async fn execute(

@@ -45,6 +45,9 @@ pub struct StoredTable {
     /// The first generation at which all its rows and public indexes were in place. An older
     /// snapshot cannot be read with this definition.
     pub complete_since: u64,
+    /// What [`Self::complete_since`] was before its last new indexes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_indexes: Option<LateIndexes>,
     pub created_micros: i64,
     /// The columns that were declared with a character set or a collation.
     pub explicit_collations: Vec<ColumnId>,
@@ -81,6 +84,15 @@ pub struct StoredTable {
     /// The id of the last rebuild that has succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_rebuild: Option<TableId>,
+}
+
+/// The indexes that were built when a table's rows were already in place.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct LateIndexes {
+    /// The first generation at which the rows and all other indexes were in place.
+    rows_since: u64,
+    /// Each with the generation that made it public, in that order.
+    indexes: Vec<(IndexId, u64)>,
 }
 
 /// What `ANALYZE TABLE … UPDATE HISTOGRAM` has made of one column.
@@ -205,6 +217,30 @@ pub enum Record {
 }
 
 impl StoredTable {
+    /// Notes that the build of some indexes has ended at a generation.
+    pub fn complete_indexes(&mut self, built: impl Iterator<Item = IndexId>, generation: u64) {
+        let first = || LateIndexes { rows_since: self.complete_since, indexes: Vec::new() };
+        let mut late = self.current_late_indexes().cloned().unwrap_or_else(first);
+        late.indexes.retain(|(id, _)| self.table.indexes.iter().any(|index| index.id == *id));
+        late.indexes.extend(built.map(|id| (id, generation)));
+        (self.late_indexes, self.complete_since) = (Some(late), generation);
+    }
+
+    /// The indexes that a snapshot of a generation lacks, or `None` if it lacks the rows too.
+    pub fn indexes_newer_than(&self, generation: u64) -> Option<Vec<IndexId>> {
+        if self.complete_since <= generation {
+            return Some(Vec::new());
+        }
+        let late = self.current_late_indexes().filter(|it| it.rows_since <= generation)?;
+        Some(late.indexes.iter().filter(|it| it.1 > generation).map(|it| it.0).collect())
+    }
+
+    /// Any other change of `complete_since` outdates them.
+    fn current_late_indexes(&self) -> Option<&LateIndexes> {
+        let is_current = |(_, since): &(IndexId, u64)| *since == self.complete_since;
+        self.late_indexes.as_ref().filter(|it| it.indexes.last().is_some_and(is_current))
+    }
+
     /// The histograms whose columns still exist as they were, each with its column's position.
     pub fn current_histograms(&self) -> impl Iterator<Item = (usize, &Histogram)> {
         self.histograms.iter().filter_map(|histogram| {

@@ -223,7 +223,7 @@ async fn finish(op: &mut Operation<'_>, stored: &StoredTable, succeeded: bool) -
     destroy_dropped_indexes(op, table, &new.table);
     op.txn.delete(key).map_err(store_error)?;
     if succeeded {
-        new.complete_since = edit.catalog().generation;
+        new.complete_indexes(pending(table), edit.catalog().generation);
     }
     edit.put_table(new)?;
     if succeeded { op.publish(edit).await } else { edit.commit().await }

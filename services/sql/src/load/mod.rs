@@ -304,7 +304,15 @@ async fn open(
     loop {
         let destination = Destination::new(session, name, replaces, cx)?;
         let mut scope = session.transactions.enter(&session.variables);
-        match query::open_tables(session, &mut scope, &destination.used, true, true).await {
+        let used = &destination.used;
+        let opened = match query::open_tables(session, &mut scope, used, true, true).await {
+            // It reads no index at the snapshot.
+            Ok(true) => {
+                query::check_snapshot(session, &scope, used, &mut Vec::new()).await.map(|_| true)
+            }
+            other => other,
+        };
+        match opened {
             Ok(true) => return Ok((scope, destination)),
             other => drop(session.transactions.leave(scope, other).await?),
         }

@@ -36,6 +36,7 @@ pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Contex
     StoredTable {
         table: Arc::new(table),
         complete_since: 0,
+        late_indexes: None,
         created_micros: cx.now_micros,
         explicit_collations: Vec::new(),
         implicit_indexes: Vec::new(),

@@ -2,7 +2,7 @@
 
 use crate::syntax::Statement;
 use kit::resources::memory::Charge;
-use sql_query::schema::{Authors, TableKind, TableName};
+use sql_query::schema::{Authors, IndexId, TableId, TableKind, TableName};
 use sql_query::{Plan, Privilege};
 use sql_types::{Error, SqlMode};
 use std::collections::BTreeMap;
@@ -17,6 +17,8 @@ pub struct Plans {
     epoch: u64,
     /// What the planner has asked the session for so far.
     pub asked: Dependencies,
+    /// Set while a statement is planned for a snapshot that lacks these indexes.
+    pub hidden_indexes: Vec<(TableId, IndexId)>,
     /// The statements of PREPARE, by name.
     pub prepared: BTreeMap<String, Prepared>,
 }
