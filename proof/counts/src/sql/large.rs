@@ -5,7 +5,9 @@ use super::nodes::Nodes;
 use super::{SETTLING, runtime, split};
 use tokio::time::sleep;
 
-const ROWS: u64 = 20_000;
+const ROWS: u64 = 100_000;
+/// What a statement may need at any size, for the catalog, its records and its first small batches.
+const FIXED_ENTRIES: u64 = 40;
 
 /// The entries that a statement adds to those of an idle cluster.
 async fn entries(nodes: &Nodes, client: &mut Client, statement: &str) -> u64 {
@@ -16,7 +18,7 @@ async fn entries(nodes: &Nodes, client: &mut Client, statement: &str) -> u64 {
 }
 
 #[test]
-fn a_large_statement_makes_at_most_one_log_entry_for_a_thousand_rows() {
+fn a_large_statement_makes_about_one_log_entry_for_a_thousand_rows() {
     runtime().block_on(async {
         let nodes = Nodes::start();
         let client = &mut Client::connect(&nodes.listeners[0]).await;
@@ -35,7 +37,7 @@ fn a_large_statement_makes_at_most_one_log_entry_for_a_thousand_rows() {
         ] {
             counts.push(entries(&nodes, client, statement).await.saturating_sub(idle));
         }
-        println!("{idle} {counts:?}");
-        assert!(counts.iter().all(|count| (1..=ROWS / 1_000).contains(count)), "{counts:?}");
+        let allowed = 1..=FIXED_ENTRIES + ROWS / 1_000;
+        assert!(counts.iter().all(|count| allowed.contains(count)), "{counts:?}");
     });
 }
