@@ -7,10 +7,8 @@
 use crate::client::events::{EncodedEvents, EventEncoder, EventLog};
 use crate::layout::{KeyWrite, fits, size};
 use crate::spill::{Directory, Merged, Record, Runs};
-use crate::{Direction, Result};
-use crate::{
-    EVENT_BYTES_MAX, KEPT_BYTES_MAX, KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX,
-};
+use crate::{Direction, KEY_BYTES_MAX, Result, VALUE_BYTES_MAX};
+use crate::{EVENT_BYTES_MAX, KEPT_BYTES_MAX, TRANSACTION_BYTES_MAX};
 use base::KeyRange;
 use bytes::Bytes;
 use std::collections::BTreeMap;
