@@ -17,6 +17,8 @@ use std::collections::VecDeque;
 const UPDATE_BYTES: usize = 2 << 20;
 /// How many redo records are read at once.
 const PAGE_RECORDS: usize = 256;
+/// Reads wait for each other. With all slots at once, the last would always time out on a slow network.
+const SLOTS_AT_ONCE: usize = 8;
 
 pub struct RedoLog {
     batches: VecDeque<Redo>,
@@ -79,8 +81,12 @@ impl RedoLog {
     /// published only if the head or a slot was recovered from an older replica, and are given up.
     pub async fn recover(db: &Database, published: u64, applied: &Positions) -> Result<RedoLog> {
         let applied = applied.at_most(published);
-        let slots = slots::redo_ranges().map(|(start, end)| read_slot(db, start, end, &applied));
-        let mut records = try_join_all(slots).await?.concat();
+        let mut records = Vec::new();
+        for some in Vec::from_iter(slots::redo_ranges()).chunks(SLOTS_AT_ONCE) {
+            let reads =
+                some.iter().cloned().map(|(start, end)| read_slot(db, start, end, &applied));
+            records.extend(try_join_all(reads).await?.concat());
+        }
         records.sort_unstable_by_key(|(timestamp, _)| *timestamp);
         let mut log = RedoLog { attempted: applied.least(), applied, ..RedoLog::empty(published) };
         for (timestamp, redo) in records {
