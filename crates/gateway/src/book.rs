@@ -81,6 +81,8 @@ struct State {
     /// How often somebody wanted the users to be read again, and the last of these that was.
     wanted: u64,
     read: u64,
+    /// What `wanted` was after the last change by a client of this node.
+    own_change: u64,
     tasks: VecDeque<Queued>,
     /// What came of which task, until its connection asks.
     done: BTreeMap<ConnId, (Task, Done)>,
@@ -165,6 +167,17 @@ impl Book {
         state.wanted += 1;
         self.changed.notify_all();
         state.wanted
+    }
+
+    /// A client of this node has changed the users. Later logins here must see that.
+    pub fn note_own_change(&self) {
+        let ticket = self.read_again();
+        self.state().own_change = ticket;
+    }
+
+    /// The ticket of the last such change.
+    pub fn own_change(&self) -> u64 {
+        self.state().own_change
     }
 
     /// Whether the users were read since then.

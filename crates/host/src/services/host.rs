@@ -2,10 +2,11 @@
 
 use super::logins::{self, Logins};
 use super::nodes::{Listeners, Nodes};
-use super::users::NodeUsers;
+use super::users::{NodeUsers, await_reading};
 use api::{Call, Consistency, Reply};
 use base::{Bytes, ConnId, Failure, Wall};
 use gateway::accounts::{Accounts, Audited, Login, Proof};
+use gateway::book::Book;
 use gateway::guard::Policy;
 use handle::db::Database;
 use handle::peers::Transport;
@@ -227,7 +228,9 @@ impl kit::Host for NodeHost {
         let id = ConnId(self.next_attempt.fetch_sub(1, Ordering::Relaxed));
         let mut attempt = Attempt { accounts: self.accounts.clone(), id, waited: false };
         let caller = Caller { user, incarnation: u64::MAX, address: connection.address };
+        let book = self.access.policy.book.clone();
         Box::pin(async move {
+            await_reading(book.as_deref(), Book::own_change).await;
             let began = tokio::time::Instant::now();
             loop {
                 let client = (id, &*caller.address.to_string());

@@ -4,6 +4,7 @@ use super::host::{Access, LOGIN_MAX, LOGIN_POLL, SharedAccounts, anonymous, redi
 use crate::users::{access_keys, seal, usage};
 use api::{Call, Consistency, Reply};
 use base::Bytes;
+use gateway::book::Book;
 use handle::Later;
 use kit::quota::{Exceeded, Seat};
 use kit::{
@@ -58,6 +59,7 @@ impl NodeUsers {
         let shared = Arc::clone(&self.0);
         Box::pin(async move {
             let began = tokio::time::Instant::now();
+            await_reading(shared.access.policy.book.as_deref(), Book::own_change).await;
             while !shared.accounts.locked().knows_users() {
                 if began.elapsed() > LOGIN_MAX {
                     return Err(Denied::Unavailable);
@@ -116,12 +118,16 @@ impl NodeUsers {
 
     /// Waits until this node knows the changes that have been made so far.
     async fn read_again(&self) {
-        if let Some(book) = &self.0.access.policy.book {
-            let (ticket, began) = (book.read_again(), tokio::time::Instant::now());
-            while !book.has_read(ticket) && began.elapsed() < LOGIN_MAX {
-                tokio::time::sleep(LOGIN_POLL).await;
-            }
-        }
+        await_reading(self.0.access.policy.book.as_deref(), Book::read_again).await;
+    }
+}
+
+/// Waits until the users have been read for a ticket, or a login has waited long enough.
+pub(super) async fn await_reading(book: Option<&Book>, ticket: fn(&Book) -> u64) {
+    let Some(book) = book else { return };
+    let (ticket, began) = (ticket(book), tokio::time::Instant::now());
+    while !book.has_read(ticket) && began.elapsed() < LOGIN_MAX {
+        tokio::time::sleep(LOGIN_POLL).await;
     }
 }
 

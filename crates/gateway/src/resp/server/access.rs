@@ -109,7 +109,7 @@ pub fn ready(
     if !about_users && !matches!(spec.name, "auth" | "hello") {
         return Ok(Ready::Now);
     }
-    if server.users_ticket > 0 && !book.has_read(server.users_ticket) {
+    if !book.has_read(book.own_change()) {
         return Ok(Ready::Later);
     }
     server.look_up();

@@ -40,8 +40,6 @@ pub struct Server {
     /// The connections that have run MONITOR.
     pub monitors: BTreeSet<ConnId>,
     pub guard: Guard,
-    /// What was written of the users from here must be read before anybody looks at them.
-    pub users_ticket: u64,
     pub unreviewed: Unreviewed,
     pub acl_log: AclLog,
     pub sampler: Sampler,
@@ -71,7 +69,6 @@ impl Server {
             pause: Pause::default(),
             users_due: Mono(0),
             monitors: BTreeSet::new(),
-            users_ticket: 0,
             unreviewed: BTreeMap::new(),
             acl_log: AclLog::default(),
             directory: Directory::default(),
@@ -149,14 +146,14 @@ impl Server {
     /// A client of this node has changed the users, and the next request must see the change.
     pub fn users_changed(&mut self) {
         if let Some(book) = &self.options.policy.book {
-            self.users_ticket = book.read_again();
+            book.note_own_change();
         }
     }
 
     /// Whether the users are known as they were last changed from here.
     pub fn has_users(&mut self) -> bool {
         let read =
-            self.options.policy.book.as_ref().is_none_or(|book| book.has_read(self.users_ticket));
+            self.options.policy.book.as_ref().is_none_or(|book| book.has_read(book.own_change()));
         if read {
             self.look_up();
             self.users_due = Mono(0);
