@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import subprocess
 import time
 
 import pymysql
@@ -16,6 +15,7 @@ from days import (
     mount,
     produce,
     read_in_a_new_group,
+    status,
     succeeds,
 )
 from servers import Background, Cluster, until
@@ -49,13 +49,19 @@ def is_full(cluster):
     return not succeeds(cluster.sql, "INSERT INTO shop.small VALUES ()")
 
 
+def lists_services(cluster, heading):
+    table = status(cluster).partition(heading)[2].partition("\n\n")[0]
+    return all(f"\n{name} " in table for name in ["sql", "topics", "files"])
+
+
 @pytest.mark.parametrize("cause", ["table", "topic", "file"])
 def test_full_disks(tmp_path, cause):
     with contextlib.ExitStack() as stack:
         disks, archive = [], tmp_path / "archive"
 
         def on_a_small_disk(home):
-            disks.append(mount(stack, home / "disk", "96m"))
+            # The first disk is full long before the others.
+            disks.append(mount(stack, home / "disk", "128m" if disks else "96m"))
             (home / "disk/data").mkdir()
             (home / "data").symlink_to("disk/data")
 
@@ -71,6 +77,7 @@ def test_full_disks(tmp_path, cause):
         cluster.run("topic", "create", "old")
         assert cluster.s3("PUT", "media/old", b"x" * 100_000)[0] == 200
         with services.load():
+            until("the first probes", lambda: lists_services(cluster, "HEALTH"), pause=0.5)
             refused_since = None
 
             def stays_full():
@@ -83,8 +90,8 @@ def test_full_disks(tmp_path, cause):
                 return refused_since and time.monotonic() > refused_since + 5
 
             until("full disks", stays_full, pause=0)
-            said = await_problem(cluster, "the disk of n", "make the disk larger", "FAILS ON")
-            assert all(f"{it} " in said.split("FAILS ON")[1] for it in ["sql", "topics", "files"])
+            await_problem(cluster, "the disk of n", "make the disk larger")
+            until("the failing services", lambda: lists_services(cluster, "FAILS ON"), pause=0.5)
 
             cluster.restart()
             until("SQL", lambda: succeeds(cluster.sql, "SELECT * FROM shop.old"))
@@ -117,8 +124,5 @@ def test_full_disks(tmp_path, cause):
                 (disk / "foreign").unlink()
             services.await_writes()
             print(f"{cause}: all services write {time.monotonic() - began:.1f} s later")
-            # The node that was full first may have spent its reserve on the others' writes.
-            for disk in disks if cause == "table" else []:
-                subprocess.run(["mount", "-o", "remount,size=160m", disk], check=True)
             await_no_problem(cluster)
             assert metric(cluster, "underpin_disk_full") == 0

@@ -17,8 +17,8 @@ use tokio::runtime::{Builder, Runtime};
 
 /// How long a strong reading may take; a node without a quorum then goes by what it has itself.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long to wait for a change at a time.
-const WATCH_MS: u64 = 60_000;
+/// How long to wait for a change at a time. The next watch leaves a replica that a full disk has stopped.
+const WATCH_MS: u64 = 2_000;
 /// How long until something is tried again that went wrong.
 const PAUSE: Duration = Duration::from_millis(50);
 

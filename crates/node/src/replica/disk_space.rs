@@ -7,9 +7,12 @@
 //! not be committed, and nothing would ever be freed. So does what a service calls *essential*: the
 //! leases and records without which it could neither read nor delete.
 //!
-//! A full follower of a leader that has a quorum without it takes entries until its reserve is gone.
-//! Then it drops them, falls behind and is sent a snapshot once it has room. A leader whose own disk
-//! stays full hands its shards to a node that has room, if a quorum does.
+//! While a quorum has room, the leader goes on accepting writes that take space. They would use up the
+//! reserve of a full follower, which could then never free anything. So that follower takes only a
+//! few of them, and falls behind. Its leader drops the entries that it refuses, and offers snapshots
+//! instead. One fits as soon as most of the shard's rows are deleted, and frees the old rows.
+//!
+//! A leader whose own disk stays full hands its shards to a node that has room, if a quorum does.
 //!
 //! Deletes free space when tables are merged with them, so on a full disk what was applied becomes a
 //! table soon, however little it is. That lets the log's segments go too. And they pass where full
@@ -22,6 +25,7 @@ use crate::core::effect::Room;
 use crate::core::peer::Message;
 use base::{Index, Mono, NodeId, ReplicaId, ShardId};
 use protocols::raft;
+use state::ShardKind;
 use state::keyspace::sharded::is_system;
 use state::kv::Bucket;
 use state::meta::{ClusterMap, SpanRecord};
@@ -33,6 +37,10 @@ use std::time::Duration;
 const FULL_PATIENCE: Duration = Duration::from_secs(2);
 /// How often a full disk's memtable becomes a table.
 const FULL_FLUSH: Duration = Duration::from_secs(1);
+/// A full follower that takes no entries from one such check to the next is offered a snapshot.
+const STUCK_CHECK: Duration = Duration::from_secs(5);
+/// A full disk takes this share of a memtable in entries that a quorum with room could do without.
+const SPARE_SHARE: usize = 4;
 
 /// Which disks are full, as far as this node knows.
 #[derive(Debug, Default)]
@@ -47,8 +55,11 @@ pub(crate) struct DiskSpace {
     pub services_lack_room: bool,
     /// How many leadership transfers were begun because the disk was full.
     pub transfers: u64,
-    /// Where the tree's log here ended when more of it was last refused.
-    pub tree_stuck_at: Option<Index>,
+    /// The bytes that this disk has taken since it is full, while the other replicas had room.
+    spared_bytes: usize,
+    /// The followers on full disks that were behind at the last check, with the ends of their logs.
+    behind: BTreeSet<(ShardId, ReplicaId, Index)>,
+    check_at: Mono,
 }
 
 /// What was done here for want of room, for those who watch.
@@ -67,7 +78,7 @@ impl DiskSpace {
         core.room = room;
         if core.disk_full() != was_full {
             self.full_since = core.disk_full().then_some(core.now.mono);
-            self.flush_at = core.now.mono;
+            (self.flush_at, self.spared_bytes) = (core.now.mono, 0);
             core.broadcast(&Message::DiskFull(core.disk_full()));
         }
     }
@@ -86,12 +97,69 @@ impl DiskSpace {
     }
 
     fn quorum_has_room(&self, core: &Core, replica: &Replica) -> bool {
-        let membership = replica.member.raft.membership();
-        let majority = |voters: &BTreeMap<ReplicaId, NodeId>| {
-            let full = voters.values().filter(|node| self.is_full(core, **node)).count();
-            voters.is_empty() || voters.len() - full > voters.len() / 2
-        };
-        majority(&membership.voters) && majority(&membership.outgoing)
+        is_quorum(replica, |node| !self.is_full(core, node))
+    }
+
+    /// Whether this node takes a leader's message now. If not, the leader will ask again how far
+    /// this log goes.
+    pub fn admits(&mut self, core: &Core, replica: &Replica, message: &raft::Message) -> bool {
+        const LITTLE: usize = 4 << 10;
+        let raft::Body::Append { entries, .. } = &message.body else { return true };
+        if entries.is_empty() || core.room == Room::Ample {
+            return entries.is_empty() || !core.memtables_full();
+        }
+        // Whatever the log's reserve still holds, the memtables can hold too.
+        let bytes = entries.iter().map(base::Entry::cost).sum();
+        (core.room == Room::Reserve || bytes <= LITTLE) && self.spares(core, replica, bytes)
+    }
+
+    /// Whether a full disk gives so much of its reserve to a shard's entries.
+    fn spares(&mut self, core: &Core, replica: &Replica, bytes: usize) -> bool {
+        // The cluster's map is small, and says which replicas may go.
+        if replica.data.descriptor.kind == ShardKind::Meta {
+            return true;
+        }
+        let is_other = |node| node != core.me && core.roster.is_linked(node);
+        let others_have_room = is_quorum(replica, |it| is_other(it) && !self.is_full(core, it));
+        if self.spared_bytes < core.options.engine.memtable_bytes / SPARE_SHARE {
+            self.spared_bytes += if others_have_room { bytes } else { 0 };
+            return true;
+        }
+        // What the others have committed without it still takes space, even if they are full now.
+        let member = &replica.member;
+        let is_left_behind = member.is_stuck(core)
+            && member.leader_commit > member.raft.last_index()
+            && is_quorum(replica, is_other);
+        !others_have_room && !is_left_behind
+    }
+
+    /// Drops the first entry that each stuck follower lacks, so that Raft asks for a snapshot.
+    /// Returns whether one of those entries has to be flushed first.
+    pub fn drop_refused_entries(&mut self, core: &mut Core, replicas: &mut Replicas) -> bool {
+        if self.full.is_empty() || core.now.mono < self.check_at {
+            return false;
+        }
+        self.check_at = core.now.mono + STUCK_CHECK;
+        let before = std::mem::take(&mut self.behind);
+        for replica in replicas.values().filter(|replica| replica.leads()) {
+            let progress = replica.member.raft.status().progress.into_iter();
+            let behind = progress.filter(|(_, it)| {
+                self.full.contains(&it.node) && it.matched < replica.member.committed
+            });
+            self.behind.extend(behind.map(|(follower, it)| (replica.id, follower, it.matched)));
+        }
+        let mut needs_flush = false;
+        for (id, _, matched) in self.behind.intersection(&before) {
+            let replica = replicas.get_mut(id).expect("just listed");
+            if replica.flushed > *matched {
+                replica.drive(core, |raft, _, effects| {
+                    raft.compact_within(matched.next(), 0, effects)
+                });
+            } else {
+                needs_flush = true;
+            }
+        }
+        needs_flush
     }
 
     /// Finds out whether the services can write what is not essential.
@@ -155,29 +223,12 @@ pub(crate) fn is_of_archivers(map: &ClusterMap, shard: ShardId) -> bool {
     bucket.is_some_and(|bucket| bucket.name == "_archive")
 }
 
-/// Whether a leader's message brings more than this node can take now. The leader will ask again
-/// how far this log goes.
-pub(super) fn is_too_much(core: &Core, message: &raft::Message) -> bool {
-    match core.room {
-        Room::None => takes_space(message),
-        // Whatever the log's reserve still holds, the memtables can hold too.
-        Room::Reserve => false,
-        Room::Ample => core.memtables_full() && brings_entries(message),
-    }
-}
-
-/// Whether a message would put anything into this node's log.
-fn brings_entries(message: &raft::Message) -> bool {
-    matches!(&message.body, raft::Body::Append { entries, .. } if !entries.is_empty())
-}
-
-/// Whether a message would put more than a little into this node's log.
-fn takes_space(message: &raft::Message) -> bool {
-    const LITTLE: usize = 4 << 10;
-    match &message.body {
-        raft::Body::Append { entries, .. } => {
-            entries.iter().map(base::Entry::cost).sum::<usize>() > LITTLE
-        }
-        _ => false,
-    }
+/// Whether the voters on the nodes that count are a quorum of a shard.
+fn is_quorum(replica: &Replica, counts: impl Fn(NodeId) -> bool) -> bool {
+    let membership = replica.member.raft.membership();
+    let majority = |voters: &BTreeMap<ReplicaId, NodeId>| {
+        voters.is_empty()
+            || voters.values().filter(|node| counts(**node)).count() > voters.len() / 2
+    };
+    majority(&membership.voters) && majority(&membership.outgoing)
 }

@@ -19,6 +19,8 @@ pub(crate) struct Member {
     pub(super) leader_commit: Index,
     /// The commit index when this replica first heard from a leader or became one.
     pub(super) first_commit: Option<Index>,
+    /// Where its log ended when more entries were last refused.
+    pub(super) refused_at: Option<Index>,
     /// The nodes of the replicas that have sent messages.
     spoke: BTreeMap<ReplicaId, NodeId>,
 }
@@ -33,6 +35,7 @@ impl Member {
             committed,
             leader_commit: Index(0),
             first_commit: None,
+            refused_at: None,
             spoke: BTreeMap::new(),
         }
     }
@@ -40,6 +43,11 @@ impl Member {
     /// Whether this replica leads.
     pub fn leads(&self) -> bool {
         self.role == raft::Role::Leader
+    }
+
+    /// Whether a full disk keeps this replica from following its leader.
+    pub fn is_stuck(&self, core: &Core) -> bool {
+        core.disk_full() && self.refused_at == Some(self.raft.last_index())
     }
 
     /// A replica's node. A replica that has just joined knows no membership yet, only who spoke.

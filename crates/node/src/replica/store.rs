@@ -2,7 +2,7 @@
 
 use super::Waiter;
 use super::Walk;
-use super::disk_space::{self, DiskSpace, RoomCounts};
+use super::disk_space::{DiskSpace, RoomCounts};
 use super::flush::Flush;
 use super::journal::Journal;
 use super::rotation::Rotation;
@@ -13,7 +13,7 @@ use super::{Replica, Replicas};
 use crate::core::effect::{Effect, FetchId, Fetched};
 use crate::core::peer::{BlockMessage, Message};
 use crate::core::segment_files::Reader;
-use crate::core::shard_ids::{META, TREE, is_local};
+use crate::core::shard_ids::{META, is_local};
 use crate::core::{Core, FetchPurpose, Origin};
 use api::{Consistency, Reply};
 use base::codec::DecodeError;
@@ -318,6 +318,7 @@ impl Store {
     pub fn tend_disk(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
         self.disk_space.transfer_leaderships(core, &mut self.replicas);
         self.flush.forced |= self.disk_space.wants_flush(core, &self.replicas);
+        self.flush.forced |= self.disk_space.drop_refused_entries(core, &mut self.replicas);
         for id in round {
             if let Some(replica) = self.replicas.get_quietly(id) {
                 replica.sweep(core, &mut self.scans, true);
@@ -415,10 +416,10 @@ impl Store {
         }
         replica.member.heard(from, node);
         replica.member.note_leader_commit(&message);
-        if !disk_space::is_too_much(core, &message) {
+        if self.disk_space.admits(core, replica, &message) {
             step_raft(core, replica, raft::Input::Message { from, message });
-        } else if id == TREE {
-            self.disk_space.tree_stuck_at = Some(replica.member.raft.last_index());
+        } else {
+            replica.member.refused_at = Some(replica.member.raft.last_index());
         }
     }
 

@@ -243,8 +243,7 @@ impl TreeClients {
         }
         let live = |node: NodeId| cx.core.liveness.supported_by(node, now.mono).is_some();
         // Its clients would hear of no change, and their sessions would go on holding what they hold.
-        let stuck = cx.core.disk_full()
-            && cx.store.disk_space.tree_stuck_at == Some(replica.member.raft.last_index());
+        let stuck = replica.member.is_stuck(cx.core);
         let in_touch = match replica.member.leader {
             Some(leader) if leader == cx.core.me => {
                 replica.member.raft.holds_lease(cx.core.context())

@@ -1105,6 +1105,38 @@ fn a_full_disk_takes_a_snapshot_of_one_memtable_and_no_larger_one() {
     assert_eq!(status.shards[1].applied, cluster.status(other).shards[1].applied);
 }
 
+/// If it took them all, it would have no reserve left for the deletes that follow.
+#[test]
+fn a_follower_that_is_full_first_refuses_the_writes_of_the_others_and_gets_a_snapshot() {
+    let mut options = Options::default();
+    options.engine.memtable_bytes = 8 << 10;
+    let mut cluster = Cluster::new(3, &options);
+    cluster.set(1, "kept", "v");
+    let leader = cluster.leader();
+    let followers: Vec<NodeId> = cluster.hosts.keys().copied().filter(|id| *id != leader).collect();
+    let first = followers[0];
+    room(&mut cluster, first, Room::Reserve);
+    let keys = Vec::from_iter((0..300).map(|n| format!("key{n}")));
+    keys.iter().for_each(|key| cluster.set(leader.0, key, &"x".repeat(100)));
+    let last = |cluster: &Cluster, node| cluster.status(node).shards[1].last;
+    let stuck_at = last(&cluster, first);
+    assert!(stuck_at.0 < 50, "it has taken {stuck_at} entries");
+
+    room(&mut cluster, followers[1], Room::Reserve);
+    room(&mut cluster, leader, Room::Reserve);
+    cluster.run_until(cluster.now + 3_000 * MILLISECOND);
+    assert_eq!(last(&cluster, first), stuck_at, "it still refuses them when all disks are full");
+    let read = Call::Kv(Batch::one(Bucket(0), Op::Exists(vec![text("key299")])));
+    let found = Reply::Kv(kv::Outcome::Answers(vec![kv::Answer::Integer(1)]));
+    assert_eq!(cluster.call_at(first.0, read, api::Consistency::Eventual), Ok(found));
+
+    let keys = keys.iter().map(|key| text(key)).collect();
+    assert_eq!(cluster.kv(leader.0, Op::Delete(keys)), kv::Answer::Integer(300));
+    cluster.run_until(cluster.now + 30_000 * MILLISECOND);
+    assert_eq!(cluster.status(first).shards[1].snapshots_installed, 1);
+    assert_eq!(last(&cluster, first), last(&cluster, leader));
+}
+
 /// Were a table merged away that is still to be asked, the answer would pass for damage, and the node
 /// would end.
 #[test]

@@ -349,10 +349,18 @@ impl Cluster {
 
     /// Asks `node` and waits up to ten seconds.
     pub fn call(&mut self, node: u64, call: Call) -> Result<Reply, base::Failure> {
+        self.call_at(node, call, Consistency::Strong)
+    }
+
+    pub fn call_at(
+        &mut self,
+        node: u64,
+        call: Call,
+        consistency: Consistency,
+    ) -> Result<Reply, base::Failure> {
         self.seq += 1;
         let seq = self.seq;
         let deadline = Mono(self.now + 10_000 * MILLISECOND);
-        let consistency = Consistency::Strong;
         let request = Request { conn: CONN, seq, deadline, consistency, call };
         self.send(self.now, NodeId(node), Input::Client(FromConn::Request(request)));
         let end = self.now + 12_000 * MILLISECOND;
