@@ -53,7 +53,7 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
     let peers = status.nodes.iter().filter(is_full).map(|peer| peer.node);
     found.extend(status.disk_full.then_some(node).into_iter().chain(peers).map(|node| {
         let help = "drop tables, topics, objects or keys, or make the disk larger; writes resume \
-                    automatically. A node that stays full alone needs a larger disk";
+                    automatically. A node counts as full until it has caught up";
         problem(true, format!("the disk of {node} is full"), help)
     }));
     if status.time_ahead_ms > 0 {

@@ -133,7 +133,7 @@ impl Node {
             Input::Logged { ticket } => self.store.logged(core, ticket),
             Input::Room(room) => {
                 self.store.disk_space.changed(core, room);
-                self.store.disk_space.review(core, &self.cluster.map);
+                self.store.review_disks(core, &self.cluster.map);
             }
             Input::Usage(usage) => self.with_control(|_, cx| reports::report_usage(cx, usage)),
             Input::Fetched(id, fetched) => self.store.fetched(core, id, fetched),

@@ -106,7 +106,7 @@ impl Node {
             }
             Message::DiskFull(full) => {
                 self.store.disk_space.set_peer(from, full);
-                self.store.disk_space.review(&self.core, &self.cluster.map);
+                self.store.review_disks(&mut self.core, &self.cluster.map);
             }
             Message::Directory { index, map } => self.learn_map(index, *map),
             Message::Sessions(sessions) => {

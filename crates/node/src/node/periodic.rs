@@ -108,7 +108,7 @@ impl Node {
             self.tell_peers();
         }
         self.core.note_silence(&self.cluster.map);
-        self.store.disk_space.review(&self.core, &self.cluster.map);
+        self.store.review_disks(&mut self.core, &self.cluster.map);
         self.skew = Skew::measure(&self.core, &self.store);
         let round = self.store.replicas.round();
         self.limit_caches(&round);

@@ -11,6 +11,7 @@
 //! reserve of a full follower, which could then never free anything. So that follower takes only a
 //! few of them, and falls behind. Its leader drops the entries that it refuses, and offers snapshots
 //! instead. One fits as soon as most of the shard's rows are deleted, and frees the old rows.
+//! Its node is reported as full until it has caught up, since no quorum can count on it before.
 //!
 //! A leader whose own disk stays full hands its shards to a node that has room, if a quorum does.
 //!
@@ -33,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long a leader's disk is full before it gives its leaderships away: a merge of tables may be
-/// about to make room.
+/// about to make room. The services' shards go at once, since their essential writes do not stop.
 const FULL_PATIENCE: Duration = Duration::from_secs(2);
 /// How often a full disk's memtable becomes a table.
 const FULL_FLUSH: Duration = Duration::from_secs(1);
@@ -47,6 +48,8 @@ const SPARE_SHARE: usize = 4;
 pub(crate) struct DiskSpace {
     /// Since when this node's own disk has been full.
     full_since: Option<Mono>,
+    /// What the peers were told: the disk is full, or a replica is still behind because it was.
+    pub is_reported_full: bool,
     /// When to flush its memtable next.
     flush_at: Mono,
     /// The peers that have reported a full disk.
@@ -79,7 +82,6 @@ impl DiskSpace {
         if core.disk_full() != was_full {
             self.full_since = core.disk_full().then_some(core.now.mono);
             (self.flush_at, self.spared_bytes) = (core.now.mono, 0);
-            core.broadcast(&Message::DiskFull(core.disk_full()));
         }
     }
 
@@ -162,19 +164,23 @@ impl DiskSpace {
         needs_flush
     }
 
-    /// Finds out whether the services can write what is not essential.
-    pub fn review(&mut self, core: &Core, map: &ClusterMap) {
+    /// Draws the consequences of a change in the disks, the map or the replicas.
+    pub fn review(&mut self, core: &mut Core, map: &ClusterMap, replicas: &mut Replicas) {
+        let is_full = core.disk_full() || self.is_reported_full && is_catching_up(replicas);
+        if std::mem::replace(&mut self.is_reported_full, is_full) != is_full {
+            core.broadcast(&Message::DiskFull(is_full));
+        }
         let lacks_room = |span: &SpanRecord| {
             let full = span.copies.values().filter(|(node, _)| self.is_full(core, *node)).count();
             full > 0 && 2 * full >= span.copies.len()
         };
-        let is_of_service = |span: &&SpanRecord| is_system(Bucket(span.bucket));
-        self.services_lack_room = (core.disk_full() || !self.full.is_empty())
-            && map.spans.values().filter(is_of_service).any(lacks_room);
+        self.services_lack_room = (is_full || !self.full.is_empty())
+            && map.spans.values().filter(|span| is_of_service(span)).any(lacks_room);
+        self.transfer_leaderships(core, map, replicas);
     }
 
     pub fn is_full(&self, core: &Core, node: NodeId) -> bool {
-        if node == core.me { core.disk_full() } else { self.full.contains(&node) }
+        if node == core.me { self.is_reported_full } else { self.full.contains(&node) }
     }
 
     /// Whether the memtable should be flushed now, so that its deletes can free space.
@@ -189,12 +195,14 @@ impl DiskSpace {
     }
 
     /// Transfers this node's leaderships to nodes that have room, if its disk stays full.
-    pub fn transfer_leaderships(&mut self, core: &mut Core, replicas: &mut Replicas) {
-        if self.full_since.is_none_or(|since| core.now.mono < since + FULL_PATIENCE) {
-            return;
-        }
+    fn transfer_leaderships(&mut self, core: &mut Core, map: &ClusterMap, replicas: &mut Replicas) {
+        let Some(since) = self.full_since else { return };
+        let is_due = |it: &&Replica| {
+            since + FULL_PATIENCE <= core.now.mono
+                || map.spans.get(&it.id).is_some_and(is_of_service)
+        };
         let movable = replicas.values().filter(|it| it.leads() && self.quorum_has_room(core, it));
-        let movable: Vec<ShardId> = movable.map(|replica| replica.id).collect();
+        let movable: Vec<ShardId> = movable.filter(is_due).map(|replica| replica.id).collect();
         for id in movable {
             let Some(to) = self.best_voter(core, &replicas[&id]) else { continue };
             let replica = replicas.get_mut(&id).expect("just listed");
@@ -214,6 +222,23 @@ impl DiskSpace {
         fit.map(|(replica, _)| *replica)
             .max_by_key(|replica| status.progress.get(replica).map(|progress| progress.matched))
     }
+}
+
+/// Whether a replica still lacks what it refused on a full disk. The others forget their refusals.
+fn is_catching_up(replicas: &mut Replicas) -> bool {
+    let mut is_behind = false;
+    for replica in replicas.values_quietly().filter(|it| it.member.refused_at.is_some()) {
+        if replica.is_caught_up() {
+            replica.member.refused_at = None;
+        } else {
+            is_behind = true;
+        }
+    }
+    is_behind
+}
+
+fn is_of_service(span: &SpanRecord) -> bool {
+    is_system(Bucket(span.bucket))
 }
 
 /// Whether a shard has the leases and the progress of archivers. They are Redis clients, which cannot

@@ -19,7 +19,7 @@ pub(crate) struct Member {
     pub(super) leader_commit: Index,
     /// The commit index when this replica first heard from a leader or became one.
     pub(super) first_commit: Option<Index>,
-    /// Where its log ended when more entries were last refused.
+    /// Where its log ended when a full disk last refused entries or a snapshot.
     pub(super) refused_at: Option<Index>,
     /// The nodes of the replicas that have sent messages.
     spoke: BTreeMap<ReplicaId, NodeId>,
@@ -43,6 +43,10 @@ impl Member {
     /// Whether this replica leads.
     pub fn leads(&self) -> bool {
         self.role == raft::Role::Leader
+    }
+
+    pub fn note_refusal(&mut self) {
+        self.refused_at = Some(self.raft.last_index());
     }
 
     /// Whether a full disk keeps this replica from following its leader.

@@ -20,6 +20,7 @@ use base::codec::DecodeError;
 use base::{Failure, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use partition::Write;
 use protocols::raft;
+use state::meta::ClusterMap;
 use state::{Command, Machine, ShardKind};
 use std::collections::BTreeSet;
 use storage::segments::{Done, Job};
@@ -314,9 +315,12 @@ impl Store {
         }
     }
 
+    pub fn review_disks(&mut self, core: &mut Core, map: &ClusterMap) {
+        self.disk_space.review(core, map, &mut self.replicas);
+    }
+
     /// Looks after a full disk, and after the expired keys and batches of the shards in `round`.
     pub fn tend_disk(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
-        self.disk_space.transfer_leaderships(core, &mut self.replicas);
         self.flush.forced |= self.disk_space.wants_flush(core, &self.replicas);
         self.flush.forced |= self.disk_space.drop_refused_entries(core, &mut self.replicas);
         for id in round {
@@ -397,7 +401,7 @@ impl Store {
 
     pub fn link_up(&mut self, core: &mut Core, node: NodeId) {
         self.sender.link_up(core, node);
-        core.send(node, &Message::DiskFull(core.disk_full()));
+        core.send(node, &Message::DiskFull(self.disk_space.is_reported_full));
     }
 
     /// Passes a Raft message from a replica on `node` to the replica `to`, if that is here.
@@ -418,8 +422,8 @@ impl Store {
         replica.member.note_leader_commit(&message);
         if self.disk_space.admits(core, replica, &message) {
             step_raft(core, replica, raft::Input::Message { from, message });
-        } else {
-            replica.member.refused_at = Some(replica.member.raft.last_index());
+        } else if core.disk_full() {
+            replica.member.note_refusal();
         }
     }
 

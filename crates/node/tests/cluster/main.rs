@@ -1169,12 +1169,17 @@ fn tables_keep_what_they_are_asked_for_though_nobody_wants_the_snapshot_any_more
 #[test]
 fn a_snapshot_that_a_full_disk_refused_comes_again_once_there_is_room() {
     let (mut cluster, lost, other) = one_behind_the_log(4);
-    room(&mut cluster, lost, Room::Reserve);
     cluster.cut.clear();
+    room(&mut cluster, lost, Room::Reserve);
     cluster.run_until(cluster.now + 12_000 * MILLISECOND);
     assert_eq!(cluster.status(lost).shards[1].snapshots_installed, 0);
+    let counts_as_full = |cluster: &Cluster| {
+        cluster.status(other).nodes.iter().any(|it| it.node == lost && it.disk_full)
+    };
     room(&mut cluster, lost, Room::Ample);
+    assert!(counts_as_full(&cluster), "it is of no use to a quorum yet");
     cluster.run_until(cluster.now + 8_000 * MILLISECOND);
+    assert!(!counts_as_full(&cluster));
     let status = cluster.status(lost);
     assert_eq!(status.shards[1].snapshots_installed, 1);
     assert_eq!(status.shards[1].applied, cluster.status(other).shards[1].applied);
