@@ -199,9 +199,11 @@ impl Receiver {
         tracing::warn!(node = %cx.core.me, shard = %id, "the disk has no room for a snapshot");
         self.rest_until = cx.core.now.mono + FULL_REST;
         self.refused_for_space += 1;
-        cx.replicas.get_mut(&id).expect("the caller has it").member.note_refusal();
-        let incoming = self.incoming.get(&id);
-        let garbage = incoming.is_some_and(|incoming| !incoming.spaces.is_empty());
+        let incoming = &self.incoming[&id];
+        let member = &mut cx.replicas.get_mut(&id).expect("the caller has it").member;
+        member.leader_commit = member.leader_commit.max(incoming.log_start.index);
+        member.note_refusal();
+        let garbage = !incoming.spaces.is_empty();
         self.drop_incoming(cx, id);
         if garbage {
             cx.flush.merge_unused(cx.core, cx.scans);
