@@ -3,6 +3,7 @@
 use sql_types::{Aggregate, Error, Result, Type, Value};
 
 use super::Binder;
+use super::convertible::convertible;
 use super::select::position;
 use crate::ir::{AggregateCall, Expr, Slot, SortKey, all_same};
 use crate::plan::Slots;
@@ -71,7 +72,7 @@ impl<'a> Binder<'a> {
     pub(super) fn aggregate_call(&mut self, call: &'a ast::Call) -> Result<AggregateCall> {
         let (name, distinct) = (call.name.to_string(), call.distinct);
         let mut args = self.expressions(&call.args)?;
-        self.record(&name, &args);
+        self.typer().record(&name, &args);
         if matches!(name.as_str(), "min" | "max" | "group_concat") {
             args = args.iter().map(|arg| arg.clone().converted(&arg.ty)).collect();
         }
@@ -81,13 +82,13 @@ impl<'a> Binder<'a> {
                 Some(at) => args[at].clone(),
                 None => self.expression(&key.expr)?,
             };
-            self.record("order", [&expr]);
+            self.typer().record("order", [&expr]);
             order.push(SortKey { expr, descending: key.descending });
         }
         if name == "group_concat" {
             let separator = call.separator.as_ref().map_or(Ok(Value::from(",")), literal_value)?;
-            args = self.convertible(&name, args)?;
-            args.push(self.constant(separator));
+            args = convertible(&name, args, &self.origin)?;
+            args.push(self.typer().constant(separator));
             args = super::charsets::unmix(&name, args)?;
         }
         let mut types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
@@ -98,7 +99,7 @@ impl<'a> Binder<'a> {
             types.truncate(1);
         }
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
-        self.bindings.usage.calls.extend(super::call::dependent_call(&name, &args));
+        self.bindings.effects.calls.extend(super::typer::dependent_call(&name, &args));
         let mut args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
         // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
         if !distinct && call.over.is_none() {

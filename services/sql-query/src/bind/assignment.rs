@@ -8,27 +8,6 @@ use super::{Binder, Bindings, returned_form};
 use crate::ir::Expr;
 use crate::schema::Table;
 use crate::syntax::statement::parse_rows;
-use crate::syntax::tree as ast;
-
-impl<'a> Binder<'a> {
-    /// Binds a value for a column. `None` stands for DEFAULT.
-    pub fn assigned(
-        &mut self,
-        value: &'a ast::Expr,
-        table: &Table,
-        at: usize,
-    ) -> Result<Option<Expr>> {
-        if matches!(value, ast::Expr::Default) {
-            return Ok(None);
-        }
-        if table.columns[at].generated.is_some() {
-            return Err(generated_column(table, at));
-        }
-        let (value, ty) = (self.expression(value)?, &table.columns[at].ty);
-        self.record_conversion("store", &value, ty);
-        Ok(Some(stored_form(copied_form(value, ty), ty)))
-    }
-}
 
 /// Parses and binds a chunk of the rows that a long INSERT has kept as text.
 pub(crate) fn bulk_rows(

@@ -1,24 +1,16 @@
 //! Binds calls of functions and operators.
 
-use sql_types::{
-    Aggregate, Argument, Cast, Charset, Error, Function, Result, SqlMode, Type, Value,
-};
+use sql_types::{Aggregate, Error, Function, Result, Type, Value};
 
 use super::Binder;
-use super::branches::{as_key, branches_for_call, deliver, for_condition};
-use super::charsets::{require_text, unmix};
-use super::coercion::cast_coercion;
-use super::date_coercion::date_for_cast;
-use super::expression::{column_path, without_json};
-use super::operands::{field_operands, known_value, lenient_dates};
+use super::branches::{as_key, for_condition};
+use super::expression::{column_path, without_json, wrong_width};
+use super::programs::stored_call;
 use super::scope::Field;
-use super::variables::read_for_call;
 use crate::ir::{Expr, Op};
 use crate::schema::ColumnDefault;
-use crate::syntax::{Call, tree as ast};
-
-/// Functions whose result may differ between two calls in one statement.
-const VOLATILE: [&str; 4] = ["rand", "uuid", "sysdate", "random_bytes"];
+use crate::schema::TableName;
+use crate::syntax::tree as ast;
 
 impl<'a> Binder<'a> {
     pub(super) fn call(&mut self, call: &'a ast::Call) -> Result<Expr> {
@@ -33,11 +25,11 @@ impl<'a> Binder<'a> {
             }
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
                 let (left, right) = (self.row(left)?, self.row(right)?);
-                self.compare(name, left, right)
+                self.typer().compare(name, left, right)
             }
             ("between", _) => {
                 let args = without_json(self.expressions(args)?);
-                self.comparison(name, args)
+                self.typer().comparison(name, args)
             }
             ("in", [left, items @ ..]) => self.in_list(left, items),
             ("+", [date, step] | [step, date]) | ("date_add" | "adddate", [date, step])
@@ -54,18 +46,22 @@ impl<'a> Binder<'a> {
             ("default" | "values", [column]) if let Some(path) = column_path(column) => {
                 if name == "default" { self.default_of(path) } else { self.inserted_value(path) }
             }
-            ("if", [_, _, _]) => self.expressions(args).and_then(|it| self.conditional(it, name)),
+            ("if", [_, _, _]) => {
+                let args = self.expressions(args)?;
+                self.typer().conditional(args, name)
+            }
             ("ifnull", [_, _]) | ("coalesce", [_, ..]) => {
-                self.expressions(args).and_then(|it| self.coalesce(it, name))
+                let args = self.expressions(args)?;
+                self.typer().coalesce(args, name)
             }
             ("nullif", [a, b]) => {
                 let (a, b) = (self.expression(a)?, self.expression(b)?);
-                self.null_if(a, b)
+                self.typer().null_if(a, b)
             }
             ("like", [_, _, _]) => self.like_with_escape(args),
             // It is bound without the session too, because a column's default may call it.
             ("uuid_short", []) => {
-                self.bindings.volatile_count += 1;
+                self.bindings.effects.counts.volatile_built_in += 1;
                 let ty = Type::unsigned_bigint().not_null();
                 Ok(Expr::with_volatility(Op::Session(name.to_owned()), Vec::new(), ty, true))
             }
@@ -92,8 +88,8 @@ impl<'a> Binder<'a> {
                 let args = self.expressions(args)?;
                 match self.session_function(name, &args)? {
                     Some(call) => Ok(call),
-                    None if !self.privileges.has_session() || Function::exists(name) => {
-                        self.function(name, args)
+                    None if self.origin.is_definition() || Function::exists(name) => {
+                        self.typer().function(name, args)
                     }
                     None => self.unknown_call(name, args),
                 }
@@ -101,65 +97,46 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// Binds a call of a function or operator of `sql_types`.
-    pub(super) fn function(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
-        sql_types::work::spend(100 * args.len())?;
-        if !self.privileges.has_session() && matches!(name, "aes_encrypt" | "aes_decrypt") {
-            // The stored values would depend on each writer's `block_encryption_mode`.
-            return Err(Error::unsupported(format!("{name} in a table's definition")));
-        }
-        self.infer_unset_arguments(name, &mut args);
-        self.record(name, &args);
-        // The expressions of a table keep the rule by which their stored values were computed.
-        let is_field = name == "field" && self.privileges.has_session();
-        let args = if is_field { field_operands(args, self.cx)? } else { args };
-        let args = lenient_dates(name, self.convertible(name, unmix(name, args)?)?);
-        let args = self.inexact_operands(name, args);
-        let arguments = args
-            .iter()
-            .map(|arg| Argument { ty: arg.ty.clone(), constant: known_value(name, arg, self.cx) });
-        let function = Function::resolve(name, &arguments.collect::<Vec<_>>(), self.cx)?;
-        let ty = function.ty.clone();
-        self.bindings.usage.calls.extend(dependent_call(name, &args));
-        if let ("-", [operand]) = (name, &args[..])
-            && let Some(number) = operand.as_constant().filter(|_| operand.ty.is_numeric())
-        {
-            return Ok(Expr::constant(function.call(std::slice::from_ref(number), self.cx)?, ty));
-        }
-        let volatile = VOLATILE.contains(&name);
-        self.bindings.volatile_count += usize::from(volatile);
-        // RAND(seed) keeps its generator in the function, so each run needs a new one.
-        self.bindings.reads_variables |= volatile && !args.is_empty();
-        let args = read_for_call(name, &ty, require_text(name, &ty, args));
-        let args = self.dates_for_function(name, branches_for_call(name, &ty, args));
-        let call = Expr::with_volatility(Op::Call(name.to_owned(), function), args, ty, volatile);
-        let call = if name == "<=>" { self.unless_refused(call)? } else { call };
-        self.without_invalid_matches(call)
-    }
-
     fn session_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Expr>> {
         let Some(session) = &self.privileges.session else { return Ok(None) };
         let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
         let Some(ty) = session.function_type(name, &types) else { return Ok(None) };
-        self.record(name, args);
+        self.typer().record(name, args);
         // Those with arguments, such as SLEEP and GET_LOCK, have effects.
         let volatile = !args.is_empty() || name == "release_all_locks";
-        self.bindings.volatile_count += usize::from(volatile);
+        self.bindings.effects.counts.volatile_built_in += usize::from(volatile);
         let mut args = args.to_vec();
         // In a view, the current user is its definer, whom the session gets as an argument.
         if let Some(definer) = self.privileges.definer.clone().filter(|_| name == "current_user") {
-            args.push(self.constant(definer.into()));
+            args.push(self.typer().constant(definer.into()));
         }
         Ok(Some(Expr::with_volatility(Op::Session(name.to_owned()), args, ty?, volatile)))
+    }
+
+    fn in_list(&mut self, left: &'a ast::Expr, items: &'a [ast::Expr]) -> Result<Expr> {
+        let left = self.row(left)?;
+        let (mut values, mut alternatives) = (Vec::new(), Vec::new());
+        for item in items {
+            let row = self.row(item)?;
+            if row.len() != left.len() {
+                return Err(wrong_width(left.len()));
+            }
+            if row.len() > 1 {
+                alternatives.push(self.typer().compare("=", left.clone(), row.clone())?);
+            }
+            values.extend(row);
+        }
+        self.typer().in_list(left, values, alternatives)
     }
 
     /// As in MySQL, an escape character that is NULL stands for the backslash.
     fn like_with_escape(&mut self, args: &'a [ast::Expr]) -> Result<Expr> {
         let mut args = self.expressions(args)?;
         if args[2].ty.nullable {
-            args[2] = self.coalesce(vec![args[2].clone(), self.constant("\\".into())], "like")?;
+            let backslash = self.typer().constant("\\".into());
+            args[2] = self.typer().coalesce(vec![args[2].clone(), backslash], "like")?;
         }
-        self.function("like", args)
+        self.typer().function("like", args)
     }
 
     /// `step` is an INTERVAL or a number of days.
@@ -183,49 +160,8 @@ impl<'a> Binder<'a> {
             ast::Expr::Interval(amount, unit) => (&**amount, *unit),
             days => (days, "DAY"),
         };
-        let args = vec![date, self.expression(amount)?, self.constant(Value::from(unit))];
-        self.function(name, args)
-    }
-
-    pub(super) fn cast(&mut self, value: &'a ast::Expr, target: &ast::CastType) -> Result<Expr> {
-        let ast::CastType { name, length, scale, ref charset } = *target;
-        let small = |number: Option<u32>| number.map_or(0, |it| it.try_into().unwrap_or(u8::MAX));
-        let cast = match name {
-            "BINARY" => Cast::Binary(length),
-            "CHAR" => {
-                let of_view = self.origin.in_view.then(|| self.origin.collation.charset());
-                Cast::Char(
-                    length,
-                    charset.as_deref().map(Charset::from_name).transpose()?.or(of_view),
-                )
-            }
-            "NCHAR" => Cast::Char(length, Some(Charset::Utf8mb3)),
-            "DATE" => Cast::Date,
-            "DATETIME" => Cast::DateTime(small(length)),
-            "TIME" => Cast::Time(small(length)),
-            "DEC" | "DECIMAL" => Cast::Decimal(length.unwrap_or(10), small(scale)),
-            "FLOAT" if small(length) <= 24 => Cast::Float,
-            "REAL" if self.cx.mode.has(SqlMode::REAL_AS_FLOAT) => Cast::Float,
-            "FLOAT" | "DOUBLE" | "REAL" => Cast::Double,
-            "JSON" => Cast::Json,
-            "SIGNED" => Cast::Signed,
-            "UNSIGNED" => Cast::Unsigned,
-            "YEAR" => Cast::Year,
-            other => return Err(Error::unsupported(format_args!("CAST AS {other}"))),
-        };
-        let mut value = self.expression(value)?;
-        if matches!(name, "SIGNED" | "UNSIGNED") {
-            value = super::returned_form(value);
-        }
-        let mut function = Function::cast(&value.ty, cast, self.cx)?;
-        if let Some((ast::RETURNING_JSON | ast::RETURNING_TEXT, _)) = value.as_call() {
-            function = function.returning();
-        }
-        let ty = function.ty.clone();
-        self.record_conversion("cast", &value, &ty);
-        let coercion = cast_coercion(&value, &ty);
-        let value = date_for_cast(deliver(value, coercion), &ty);
-        Ok(Expr::new(Op::Call("cast".into(), function), vec![value.read_as(&ty)], ty))
+        let args = vec![date, self.expression(amount)?, self.typer().constant(Value::from(unit))];
+        self.typer().function(name, args)
     }
 
     /// Binds `DEFAULT(column)`.
@@ -269,20 +205,30 @@ impl<'a> Binder<'a> {
         self.note(&value);
         Ok(value)
     }
-}
 
-/// Returns the kind of a call, if its arguments alone do not decide its result.
-pub(crate) fn dependent_call(name: &str, args: &[Expr]) -> Option<Call> {
-    let is_week = |unit: &str| unit.eq_ignore_ascii_case("week");
-    match (name, args) {
-        ("/" | "avg", _) => Some(Call::Division),
-        ("week", [_]) => Some(Call::Week),
-        ("extract", [unit, _]) if unit.as_constant()?.as_str().is_some_and(is_week) => {
-            Some(Call::Week)
+    /// Binds a call that has no database, and whose name no built-in function has.
+    pub(super) fn unknown_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        self.stored_call((None, name), args).map_err(|error| {
+            // It may be one of MySQL's functions that are missing here.
+            let built_in = Function::resolve(name, &[], self.cx).err().filter(|it| it.code == 1235);
+            built_in.filter(|_| matches!(error.code, 1046 | 1305 | 1370)).unwrap_or(error)
+        })
+    }
+
+    /// Binds a call of a stored function, which is in the default database unless one is given.
+    pub(super) fn stored_call(
+        &mut self,
+        (database, name): (Option<&str>, &str),
+        args: Vec<Expr>,
+    ) -> Result<Expr> {
+        self.privileges.session("a stored function")?;
+        if let (Some(edits), None) = (&mut self.edits, database) {
+            edits.bare_functions.insert(name.to_lowercase());
         }
-        ("group_concat", _) => Some(Call::GroupConcat),
-        ("json_arrayagg", _) => Some(Call::JsonArrayAgg),
-        _ => None,
+        let database =
+            database.or(self.origin.database.as_deref()).ok_or_else(Error::no_database)?;
+        let name = TableName { database: database.to_owned(), name: name.to_owned() };
+        stored_call(&name, args, &mut self.privileges, &mut self.bindings.effects, self.cx)
     }
 }
 

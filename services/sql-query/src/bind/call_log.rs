@@ -2,10 +2,8 @@
 
 use sql_types::{Argument, Kind, Type};
 
-use super::Binder;
 use super::charsets::competes;
 use super::operands::is_number;
-use crate::ir::Expr;
 
 /// One use of a function, an operator or an aggregate, by its name in lower case.
 ///
@@ -41,26 +39,5 @@ impl BoundCall {
         self.name == "field"
             && (types().any(|ty| ty.is_temporal() || ty.kind == Kind::Json)
                 || !types().any(is_number) && types().any(|ty| competes(ty, &self.arguments[0].ty)))
-    }
-}
-
-impl Binder<'_> {
-    /// Records keys by which rows are sorted or grouped. Each is compared only with itself.
-    pub(super) fn record_keys<'e>(&mut self, name: &str, keys: impl IntoIterator<Item = &'e Expr>) {
-        keys.into_iter().for_each(|key| self.record(name, [key]));
-    }
-
-    pub(super) fn record<'e>(&mut self, name: &str, args: impl IntoIterator<Item = &'e Expr>) {
-        let Some(seen) = &mut self.bindings.seen else { return };
-        let value = |arg: &Expr| arg.computed(|call, _| !call.volatile, &self.cx.quiet());
-        let describe = |arg: &Expr| Argument { ty: arg.ty.clone(), constant: value(arg) };
-        let arguments = args.into_iter().map(describe).collect();
-        seen.push(BoundCall { name: name.to_owned(), arguments });
-    }
-
-    pub fn record_conversion(&mut self, name: &str, value: &Expr, to: &Type) {
-        if self.bindings.seen.is_some() {
-            self.record(name, [value, &Expr::slot(0, to.clone())]);
-        }
     }
 }

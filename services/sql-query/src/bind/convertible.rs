@@ -9,8 +9,8 @@
 
 use sql_types::{Charset, Comparator, Context, Error, Kind, Result, Type, Value};
 
-use super::Binder;
 use super::charsets::is_in;
+use super::{Origin, Typer};
 use crate::ir::{Expr, Op};
 use crate::values::check_charset;
 
@@ -28,86 +28,80 @@ const EDITING: &str = "replace insert lpad rpad trim ltrim rtrim substring_index
 const SEARCHING: &str =
     "like strcmp find_in_set regexp rlike regexp_like regexp_instr regexp_substr regexp_replace";
 
-impl Binder<'_> {
-    /// Makes the arguments of the function `name` fail where converting them would change them.
-    pub(super) fn convertible(&self, name: &str, args: Vec<Expr>) -> Result<Vec<Expr>> {
-        let is_among = |names: &str| names.split(' ').any(|known| known == name);
-        if let [a, b, ..] = &args[..]
-            && a.ty.is_text()
-            && b.ty.is_text()
-            && a.ty.collation != b.ty.collation
-            && is_among(SEARCHING)
-            && !self.is_stored()
+/// Makes the arguments of the function `name` fail where converting them would change them.
+pub(super) fn convertible(name: &str, args: Vec<Expr>, origin: &Origin) -> Result<Vec<Expr>> {
+    if origin.is_stored() {
+        return Ok(args);
+    }
+    let is_among = |names: &str| names.split(' ').any(|known| known == name);
+    if let [a, b, ..] = &args[..]
+        && a.ty.is_text()
+        && b.ty.is_text()
+        && a.ty.collation != b.ty.collation
+        && is_among(SEARCHING)
+    {
+        // Where neither collation wins, the function would compare bytes.
+        let named = |it: Error| it.message.replace("'='", &format!("'{name}'"));
+        Comparator::new(&a.ty, &b.ty).map_err(|it| Error::new(it.code, named(it)))?;
+    }
+    let is_risky = |arg: &Expr| arg.ty.is_string() && !is_in(arg, Charset::Utf8mb4);
+    if !args.iter().any(is_risky) {
+        return Ok(args);
+    }
+    let (deciding, code) = match name {
+        "locate" | "position" => (args.get(1..2), 3854),
+        _ if is_among(EDITING) => (args.get(..1), 3854),
+        _ if is_among(COMBINING) || MATCHING.contains(&name) => {
+            (Some(&args[..]), mix_code(args.len()))
+        }
+        _ => return Ok(args),
+    };
+    let Some(charset) = deciding.and_then(common_charset) else { return Ok(args) };
+    let is_utf8 = matches!(charset, Charset::Utf8mb3 | Charset::Utf8mb4);
+    let check = |arg: Expr| match is_utf8 && !MATCHING.contains(&name) && may_be_invalid(&arg) {
+        true => Ok(arg.wrapped(Op::ValidText)),
+        false => within(charset, arg, code),
+    };
+    args.into_iter().map(check).collect()
+}
+
+/// The same for one of `count` alternatives of the type `ty`, as in CASE or UNION.
+pub(super) fn alternative(value: Expr, ty: &Type, count: usize, origin: &Origin) -> Result<Expr> {
+    match ty.is_text() && !origin.is_stored() {
+        true => within(ty.collation.charset(), value, mix_code(count)),
+        false => Ok(value),
+    }
+}
+
+/// Refuses a set operation that would compare bytes, because no operand's collation wins.
+pub(super) fn check_comparable(keys: &[Expr], operands: &[&[Expr]], origin: &Origin) -> Result<()> {
+    for at in (0..keys.len()).filter(|at| keys[*at].ty.is_text() && !origin.is_stored()) {
+        let collation = keys[at].ty.collation;
+        if collation == collation.charset().binary_collation()
+            && operands.iter().all(|it| it[at].ty.collation != collation)
+            && operands.iter().all(|it| it[at].ty.is_text() && it[at].ty.kind != Kind::Json)
         {
-            // Where neither collation wins, the function would compare bytes.
-            let named = |it: Error| it.message.replace("'='", &format!("'{name}'"));
-            Comparator::new(&a.ty, &b.ty).map_err(|it| Error::new(it.code, named(it)))?;
+            return Err(Error::new(1271, "Illegal mix of collations for operation 'UNION'"));
         }
-        let is_risky = |arg: &Expr| arg.ty.is_string() && !is_in(arg, Charset::Utf8mb4);
-        if self.is_stored() || !args.iter().any(is_risky) {
-            return Ok(args);
-        }
-        let (deciding, code) = match name {
-            "locate" | "position" => (args.get(1..2), 3854),
-            _ if is_among(EDITING) => (args.get(..1), 3854),
-            _ if is_among(COMBINING) || MATCHING.contains(&name) => {
-                (Some(&args[..]), mix_code(args.len()))
-            }
-            _ => return Ok(args),
-        };
-        let Some(charset) = deciding.and_then(common_charset) else { return Ok(args) };
-        let is_utf8 = matches!(charset, Charset::Utf8mb3 | Charset::Utf8mb4);
-        let check = |arg: Expr| match is_utf8 && !MATCHING.contains(&name) && may_be_invalid(&arg) {
-            true => Ok(arg.wrapped(Op::ValidText)),
-            false => within(charset, arg, code),
-        };
-        args.into_iter().map(check).collect()
     }
+    Ok(())
+}
 
-    /// The same for one of `count` alternatives of the type `ty`, as in CASE or UNION.
-    pub(super) fn alternative(&self, value: Expr, ty: &Type, count: usize) -> Result<Expr> {
-        match ty.is_text() && !self.is_stored() {
-            true => within(ty.collation.charset(), value, mix_code(count)),
-            false => Ok(value),
-        }
+/// Keeps a `call` that compares text with bytes from being true if those are not UTF-8.
+pub(super) fn without_invalid_matches(call: Expr, typer: &mut Typer) -> Result<Expr> {
+    let (text, bytes) = match call.as_call() {
+        Some(("=" | "<=>" | "like", [a, b, ..])) if may_be_invalid(b) => (a, b),
+        Some(("=" | "<=>", [a, b])) if may_be_invalid(a) => (b, a),
+        _ => return Ok(call),
+    };
+    let is_utf8 =
+        matches!(common_charset(&call.args[..2]), Some(Charset::Utf8mb3 | Charset::Utf8mb4));
+    if !is_utf8 || call.volatile || typer.origin.is_stored() {
+        return Ok(call);
     }
-
-    /// Refuses a set operation that would compare bytes, because no operand's collation wins.
-    pub(super) fn check_comparable(&self, keys: &[Expr], operands: &[&[Expr]]) -> Result<()> {
-        for at in (0..keys.len()).filter(|at| keys[*at].ty.is_text() && !self.is_stored()) {
-            let collation = keys[at].ty.collation;
-            if collation == collation.charset().binary_collation()
-                && operands.iter().all(|it| it[at].ty.collation != collation)
-                && operands.iter().all(|it| it[at].ty.is_text() && it[at].ty.kind != Kind::Json)
-            {
-                return Err(Error::new(1271, "Illegal mix of collations for operation 'UNION'"));
-            }
-        }
-        Ok(())
-    }
-
-    /// Keeps a `call` that compares text with bytes from being true if those are not UTF-8.
-    pub(super) fn without_invalid_matches(&mut self, call: Expr) -> Result<Expr> {
-        let (text, bytes) = match call.as_call() {
-            Some(("=" | "<=>" | "like", [a, b, ..])) if may_be_invalid(b) => (a, b),
-            Some(("=" | "<=>", [a, b])) if may_be_invalid(a) => (b, a),
-            _ => return Ok(call),
-        };
-        let is_utf8 =
-            matches!(common_charset(&call.args[..2]), Some(Charset::Utf8mb3 | Charset::Utf8mb4));
-        if !is_utf8 || call.volatile || self.is_stored() {
-            return Ok(call);
-        }
-        let is_valid = self.function("is utf8", vec![bytes.clone()])?;
-        let is_null = self.function("isnull", vec![text.clone()])?;
-        Ok(Expr::logical(Op::And, vec![call, Expr::logical(Op::Or, vec![is_valid, is_null])]))
-    }
-
-    fn is_stored(&self) -> bool {
-        (!self.privileges.has_session() && !self.origin.is_new)
-            || self.origin.in_view
-            || self.edits.is_some()
-    }
+    let is_valid = typer.function("is utf8", vec![bytes.clone()])?;
+    let is_null = typer.function("isnull", vec![text.clone()])?;
+    Ok(Expr::logical(Op::And, vec![call, Expr::logical(Op::Or, vec![is_valid, is_null])]))
 }
 
 /// Fails if a literal is part of an operand that gets a character set which cannot hold it.

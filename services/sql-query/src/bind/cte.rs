@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering;
 use sql_types::{Error, Result};
 
 use super::Binder;
-use super::query::{Filled, common_types, different_widths, tail_of};
-use super::scope::{Clause, Scope, Scopes};
+use super::query::{Filled, common_types, different_widths, new_columns, tail_of};
+use super::scope::Scopes;
 use super::select::Tail;
 use super::table::rename;
 use crate::ir::{
@@ -71,15 +71,6 @@ impl<'a> Ctes<'a> {
 }
 
 impl<'a> Binder<'a> {
-    /// While a view is expanded, notes that a name means a table of the default database.
-    pub(super) fn note_bare_table(&mut self, path: &[ast::Ident]) {
-        if let (Some(edits), [name]) = (&mut self.edits, path)
-            && self.ctes.find(&name.value).is_none()
-        {
-            edits.bare_tables.insert(name.span.start);
-        }
-    }
-
     /// Binds a reference to the common table expression `name`, if there is one.
     pub(super) fn cte_reference(&mut self, name: &str, alias: &str) -> Result<Option<Joined>> {
         let Some(at) = self.ctes.find(name) else { return Ok(None) };
@@ -128,11 +119,9 @@ impl<'a> Binder<'a> {
             10.0
         };
         let (names, types): (Vec<_>, _) = columns.into_iter().map(|c| (c.name, c.ty)).unzip();
-        let (first, items) = self.new_columns(names.into_iter(), types);
+        let (first, items) = new_columns(names.into_iter(), types, &mut self.bindings.slots);
         let filled = Filled { node: Node::new(operator, rows), first, items };
-        let (source, fields) = filled.into_source(alias, outer, stable);
-        self.scopes.add_fields(fields)?;
-        Ok(Some(Joined::of(source)))
+        self.scopes.add_table(filled.into_source(alias, outer, stable)).map(Some)
     }
 
     /// Returns whether conditions may be copied into a definition, because no other reference needs
@@ -222,7 +211,7 @@ impl<'a> Binder<'a> {
 
         let (names, types): (Vec<_>, _) =
             items.into_iter().map(|i| (i.name, i.expr.ty.clone())).unzip();
-        let (first, items) = self.new_columns(names.into_iter(), types);
+        let (first, items) = new_columns(names.into_iter(), types, &mut self.bindings.slots);
         let fill = |parts: Vec<Rows>, convert: fn(Expr, &Item) -> Expr| {
             let nodes = parts.into_iter().map(|part| {
                 let outputs = part.outputs.into_iter().zip(&items).map(|(a, b)| convert(a, b));
@@ -231,7 +220,7 @@ impl<'a> Binder<'a> {
             append(nodes.collect())
         };
         if operands.iter().any(|operand| !operand.all) {
-            self.record_keys("distinct", items.iter().map(|item| &item.expr));
+            self.typer().record_keys("distinct", items.iter().map(|item| &item.expr));
         }
         let recursive = Recursive {
             id,
@@ -244,10 +233,8 @@ impl<'a> Binder<'a> {
         };
         let node = Node::new(Operator::Recursive(Box::new(recursive)), 100.0);
         let filled = Filled { node, first, items };
-        let (source, fields) = filled.into_source(String::new(), dependencies.outer, false);
-        self.scopes.enter(Scope { fields, ..Scope::new(Clause::Items) });
-        self.wildcard(&[])?;
-        Ok(self.finish(Block { from: Joined::of(source), ..Block::default() }, false, tail)?.0)
+        let table = filled.into_source(String::new(), dependencies.outer, false);
+        Ok(self.all_columns_of(table, tail)?.0)
     }
 }
 

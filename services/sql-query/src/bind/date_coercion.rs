@@ -4,42 +4,39 @@
 
 use sql_types::{DateReading, Function, Kind, Result, Type};
 
-use super::Binder;
 use super::coercion::{compares, text_arguments};
+use super::{Origin, Typer};
 use crate::ir::{Expr, Op};
 
 const OPERATORS: [&str; 7] = ["=", "<>", "<", "<=", ">", ">=", "<=>"];
 
-impl Binder<'_> {
-    /// Like [`dates_for_call`]. But in a query, MySQL casts a DATE that it compares with a column of
-    /// date-times, and no date becomes NULL there.
-    pub(super) fn dates_for_function(&self, name: &str, args: Vec<Expr>) -> Vec<Expr> {
-        let is_cast = |date: &Expr, other: &Expr| {
-            date.ty.kind == Kind::Date
-                && date.is_extreme_date()
-                && matches!(other.ty.kind, Kind::DateTime | Kind::Timestamp)
-                && !other.is_fixed()
-        };
-        let is_compared = self.privileges.has_session() && OPERATORS.contains(&name);
-        match &args[..] {
-            [a, b] if is_compared && (is_cast(a, b) || is_cast(b, a)) => {
-                dates_without_nulls(name, args)
-            }
-            _ => dates_for_call(name, args),
+/// Like [`dates_for_call`]. But in a query, MySQL casts a DATE that it compares with a column of
+/// date-times, and no date becomes NULL there.
+pub(super) fn dates_for_function(name: &str, args: Vec<Expr>, origin: &Origin) -> Vec<Expr> {
+    let is_cast = |date: &Expr, other: &Expr| {
+        date.ty.kind == Kind::Date
+            && date.is_extreme_date()
+            && matches!(other.ty.kind, Kind::DateTime | Kind::Timestamp)
+            && !other.is_fixed()
+    };
+    let is_compared = !origin.is_definition() && OPERATORS.contains(&name);
+    match &args[..] {
+        [a, b] if is_compared && (is_cast(a, b) || is_cast(b, a)) => {
+            dates_without_nulls(name, args)
         }
+        _ => dates_for_call(name, args),
     }
+}
 
-    /// For `<=>`, a refused date equals nothing, not even NULL.
-    pub(super) fn unless_refused(&mut self, equality: Expr) -> Result<Expr> {
-        let mut conditions = vec![equality.clone()];
-        for mark in equality.args.iter().filter(|it| may_become_null(it)) {
-            let is_accepted =
-                Expr::new(Op::Present, vec![mark.clone()], Type::boolean().not_null());
-            let was_null = self.function("isnull", mark.args.clone())?;
-            conditions.push(Expr::logical(Op::Or, vec![is_accepted, was_null]));
-        }
-        Ok(if conditions.len() > 1 { Expr::logical(Op::And, conditions) } else { equality })
+/// For `<=>`, a refused date equals nothing, not even NULL.
+pub(super) fn unless_refused(equality: Expr, typer: &mut Typer) -> Result<Expr> {
+    let mut conditions = vec![equality.clone()];
+    for mark in equality.args.iter().filter(|it| may_become_null(it)) {
+        let is_accepted = Expr::new(Op::Present, vec![mark.clone()], Type::boolean().not_null());
+        let was_null = typer.function("isnull", mark.args.clone())?;
+        conditions.push(Expr::logical(Op::Or, vec![is_accepted, was_null]));
     }
+    Ok(if conditions.len() > 1 { Expr::logical(Op::And, conditions) } else { equality })
 }
 
 /// Marks the sides of a comparison in which a refused date is skipped by COALESCE, but otherwise

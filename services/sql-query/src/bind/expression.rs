@@ -1,13 +1,21 @@
-//! Binds expressions.
+//! Binds expressions, and resolves the names in them.
 
 use sql_types::work::spend;
 use sql_types::{Collation, Error, Kind, Result, Type};
 
 use super::Binder;
-use super::branches::{as_text, for_condition};
-use crate::ir::{Alternatives, CacheId, Expr, Op, Subquery, is_changing_number};
+use super::assignment::{copied_form, generated_column, stored_form};
+use super::branches::as_text;
+use super::programs::computed;
+use super::scope::{Field, Resolved, names};
+use super::search::text_match;
+use super::view::needs_qualifier;
+use crate::ir::Item;
+use crate::ir::{CacheId, Expr, Op};
+use crate::schema::Table;
 use crate::stack::with_stack;
-use crate::syntax::tree::{self as ast, Factor, QueryBody};
+use crate::syntax::rewrite::Edit;
+use crate::syntax::tree::{self as ast};
 use crate::syntax::{DEPTH_MAX, too_deep};
 
 /// Merged views and aliases can make an expression larger than the parser saw it.
@@ -19,7 +27,7 @@ impl<'a> Binder<'a> {
     pub(super) fn expression(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
         spend(BIND_WORK)?;
         let bound = match expr {
-            ast::Expr::Literal(literal) => return self.literal(literal),
+            ast::Expr::Literal(literal) => return self.typer().literal(literal),
             _ => with_stack(|| self.positioned(expr))?,
         };
         if bound.height > HEIGHT_MAX {
@@ -46,15 +54,23 @@ impl<'a> Binder<'a> {
 
     fn compound(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
         match expr {
-            ast::Expr::Literal(literal) => self.literal(literal),
-            ast::Expr::Introduced(introduced) => self.introduced(&introduced.0, &introduced.1),
-            ast::Expr::Temporal(literal) => self.temporal_literal(literal),
+            ast::Expr::Literal(literal) => self.typer().literal(literal),
+            ast::Expr::Introduced(introduced) => {
+                self.typer().introduced(&introduced.0, &introduced.1)
+            }
+            ast::Expr::Temporal(literal) => self.typer().temporal_literal(literal),
             ast::Expr::Column(path) => Ok(self.column(path)?.expr),
-            ast::Expr::UserVariable(name) => self.user_variable(name),
-            ast::Expr::SystemVariable(path) => self.system_variable(path),
+            ast::Expr::UserVariable(name) => {
+                let session = self.privileges.session("a variable")?;
+                Ok(self.bindings.effects.user_variable(name, session, self.cx))
+            }
+            ast::Expr::SystemVariable(path) => {
+                self.bindings.effects.system_variable(path, self.privileges.session("a variable")?)
+            }
             ast::Expr::Assign(assignment) => {
                 let value = self.expression(&assignment.1)?;
-                self.assignment(&assignment.0, value)
+                self.privileges.session("a variable")?;
+                Ok(self.bindings.effects.assignment(&assignment.0, value))
             }
             ast::Expr::Default => Err(Error::syntax("DEFAULT can only be assigned to a column")),
             ast::Expr::Call(call) => self.call(call),
@@ -62,7 +78,11 @@ impl<'a> Binder<'a> {
                 let args = self.expressions(&call.args)?;
                 self.stored_call((call.database.as_deref(), &call.name), args)
             }
-            ast::Expr::Cast(cast) => self.cast(&cast.0, &cast.1),
+            ast::Expr::Cast(cast) => {
+                let (target, value) =
+                    (self.typer().cast_target(&cast.1)?, self.expression(&cast.0)?);
+                self.typer().cast(value, target)
+            }
             ast::Expr::Collate(collate) => {
                 let operand = self.expression(&collate.0)?;
                 let ty = operand.ty.collate(Collation::from_name(&collate.1)?)?;
@@ -70,7 +90,13 @@ impl<'a> Binder<'a> {
             }
             ast::Expr::Interval(..) => Err(super::call::stray_interval()),
             ast::Expr::Case(case) => self.case(case),
-            ast::Expr::Match(search) => self.match_against(search),
+            ast::Expr::Match(search) => {
+                self.privileges.session("MATCH")?;
+                let columns = search.columns.iter().map(|path| self.column(path));
+                let columns = columns.collect::<Result<Vec<Item>>>()?;
+                let query = self.expression(&search.against)?;
+                text_match(&columns, query, search, self.privileges.session("MATCH")?)
+            }
             ast::Expr::Subquery(_) | ast::Expr::Row(_) => {
                 let mut columns = self.row(expr)?;
                 if columns.len() == 1 { Ok(columns.remove(0)) } else { Err(wrong_width(1)) }
@@ -87,23 +113,7 @@ impl<'a> Binder<'a> {
                 let parts = parts.iter().map(|part| with_stack(|| self.row(part)));
                 Ok(parts.collect::<Result<Vec<_>>>()?.concat())
             }
-            ast::Expr::Subquery(query) => {
-                self.privileges.session("a subquery")?;
-                let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
-                let subquery = self.plan_subquery(block, Alternatives::default(), dependencies);
-                // MySQL replaces a subquery without tables by its expression.
-                let is_bare =
-                    matches!(&query.body, QueryBody::Select(it) if it.from.iter().all(is_dual));
-                let columns = subquery.rows.outputs.iter().enumerate().map(|(at, output)| {
-                    let ty = output.ty.clone().with_nullable(true);
-                    if is_bare && is_one_call(&subquery) {
-                        return output.with_type(ty);
-                    }
-                    let column = Expr::new(Op::Scalar(subquery.clone(), at), Vec::new(), ty);
-                    if is_bare { column } else { without_labels(column) }
-                });
-                Ok(columns.collect())
-            }
+            ast::Expr::Subquery(query) => self.scalar(query),
             _ => Ok(vec![self.expression(expr)?]),
         }
     }
@@ -116,60 +126,96 @@ impl<'a> Binder<'a> {
             let mut condition = self.expression(condition)?;
             if let Some((next, later)) = &mut operand {
                 let operand = std::mem::replace(next, later.clone());
-                condition = self.case_test(operand, condition)?;
+                condition = self.typer().case_test(operand, condition)?;
             }
             args.extend([condition, self.expression(result)?]);
         }
         args.push(otherwise.map_or(Ok(Expr::null()), |result| self.expression(result))?);
-        self.conditional(args, "case")
+        self.typer().conditional(args, "case")
     }
 
-    /// Makes a CASE from pairs of a condition and a result, followed by the ELSE.
-    pub(super) fn conditional(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
-        let last = args.len() - 1;
-        let is_result = |at: usize| at % 2 == 1 || at == last;
-        self.infer_unset(args.iter_mut().enumerate().filter(|it| is_result(it.0)).map(|it| it.1));
-        let results = args.iter().enumerate().filter(|(at, _)| is_result(*at));
-        self.record("case", results.clone().map(|(_, result)| result));
-        let types: Vec<Type> = results.map(|(_, result)| result.ty.clone()).collect();
-        let ty = Type::unify(&types, name)?.with_nullable(types.iter().any(|ty| ty.nullable));
-        let args = args.into_iter().enumerate();
-        let convert = |arg: Expr| {
-            // As in MySQL, a decimal result keeps the scale of the chosen branch.
-            if ty.kind == Kind::Decimal && (arg.varies_in_scale() || is_changing_number(&arg)) {
-                return arg.read_as(&ty);
+    /// Resolves a column's name, from the innermost query outwards.
+    pub(super) fn column(&mut self, path: &[ast::Ident]) -> Result<Item> {
+        let bare = if let [name] = path { Some(name.span) } else { None };
+        let path = names(path);
+        if let Some((at, ty)) = self.find_local(&path)? {
+            let local = Expr::new(Op::Local(at), Vec::new(), computed(ty));
+            return Ok(Item::computed(local, path[path.len() - 1].to_owned()));
+        }
+        for depth in (0..self.scopes.0.len()).rev() {
+            let innermost = depth + 1 == self.scopes.0.len();
+            let scope = &self.scopes.0[depth];
+            sql_types::work::spend(10 * (scope.fields.len() + scope.items.len()))?;
+            let hidden =
+                |field: &Field| scope.hidden_alias(field).filter(|_| innermost && bare.is_some());
+            let mut item = match scope.resolve(&path, innermost)? {
+                None => continue,
+                Some(Resolved::Item(at)) => {
+                    self.scopes.0[depth].select_item(at, &mut self.bindings.slots)?
+                }
+                Some(Resolved::Field(field))
+                    if let Some(at) = hidden(&field).filter(|_| self.origin.prefers_aliases) =>
+                {
+                    if let (Some(edits), Some(token), Some(item)) =
+                        (&mut self.edits, bare, scope.item_spans.get(&at))
+                    {
+                        edits.add_hidden_alias(token, *item);
+                    }
+                    self.scopes.0[depth].select_item(at, &mut self.bindings.slots)?
+                }
+                Some(Resolved::Field(mut field)) => {
+                    if let (Some(edits), Some(token)) = (&mut self.edits, bare)
+                        && needs_qualifier(&field, hidden(&field).is_some(), &self.scopes)
+                    {
+                        edits.add(token, Edit::Qualify(self.scopes.qualifiers(&field)));
+                    }
+                    if !field.keeps_spelling {
+                        path[path.len() - 1].clone_into(&mut field.item.name);
+                    }
+                    field.item
+                }
+            };
+            self.scopes.0[depth].references += 1;
+            self.note(&item.expr);
+            self.privileges.check_read(&path, Some(&item.expr))?;
+            if !innermost {
+                item.origin = None;
             }
-            let scale = if ty.kind == Kind::Decimal { arg.ty.scale } else { ty.scale };
-            shown(arg, &ty).converted(&Type { scale: scale.min(ty.scale), ..ty.clone() })
-        };
-        let args = args.map(|(at, arg)| match arg.ty.kind {
-            _ if is_result(at) => self.alternative(arg, &ty, types.len()).map(convert),
-            // Unlike other conditions, these read a JSON value as a number.
-            Kind::Json => Ok(arg.converted(&Type::double())),
-            _ => Ok(for_condition(arg)),
-        });
-        Ok(Expr::new(Op::Case, args.collect::<Result<_>>()?, ty))
+            return Ok(item);
+        }
+        self.privileges.check_read(&path, None)?;
+        Err(Error::unknown_column(&path.join("."), self.scope().clause.name()))
     }
 
-    pub(super) fn coalesce(&mut self, mut args: Vec<Expr>, name: &str) -> Result<Expr> {
-        self.infer_unset(&mut args);
-        self.record("case", &args);
-        let types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
-        let ty = Type::unify(&types, name)?.with_nullable(types.iter().all(|ty| ty.nullable));
-        let convert = |arg| Ok(shown(self.alternative(arg, &ty, types.len())?, &ty).converted(&ty));
-        Ok(Expr::new(Op::Coalesce, args.into_iter().map(convert).collect::<Result<_>>()?, ty))
+    /// Returns the number and the type of the variable that INTO or LIMIT names.
+    pub(crate) fn declared_local(&mut self, name: &str) -> Result<(usize, Type)> {
+        self.find_local(&[name])?
+            .ok_or_else(|| Error::new(1327, format!("Undeclared variable: {name}")))
     }
-}
 
-/// Returns whether a subquery without tables has no clause, and only an expression that calls a
-/// stored function. Its result must not be kept for later rows.
-fn is_one_call(subquery: &Subquery) -> bool {
-    matches!(subquery.rows.node.operator, crate::ir::Operator::Values { ref rows, .. } if rows.len() == 1)
-        && matches!(&subquery.rows.outputs[..], [only] if only.calls_function())
-}
+    /// Returns the variable that a name means. It hides any column, but a view sees none.
+    pub(super) fn find_local(&mut self, path: &[&str]) -> Result<Option<(usize, Type)>> {
+        let session = self.privileges.session.as_deref_mut().filter(|_| !self.origin.in_view());
+        session.and_then(|it| it.programs()).map_or(Ok(None), |programs| programs.local(path))
+    }
 
-fn is_dual(from: &ast::Joins) -> bool {
-    from.joins.is_empty() && matches!(from.first, Factor::Dual)
+    /// Binds a value for a column. `None` stands for DEFAULT.
+    pub fn assigned(
+        &mut self,
+        value: &'a ast::Expr,
+        table: &Table,
+        at: usize,
+    ) -> Result<Option<Expr>> {
+        if matches!(value, ast::Expr::Default) {
+            return Ok(None);
+        }
+        if table.columns[at].generated.is_some() {
+            return Err(generated_column(table, at));
+        }
+        let (value, ty) = (self.expression(value)?, &table.columns[at].ty);
+        self.typer().record_conversion("store", &value, ty);
+        Ok(Some(stored_form(copied_form(value, ty), ty)))
+    }
 }
 
 /// An ENUM or a SET as a plain string, which stands for the number in its text and not its index.

@@ -5,17 +5,15 @@
 
 use sql_types::{Context, Kind};
 
-use super::Binder;
 use crate::ir::{Comparison, Expr, Op};
 use crate::plan::selectivity::Known;
 
 /// These cost little, and depend on no setting but `sql_mode`.
 const FOLDED: [&str; 5] = ["+", "-", "*", "date_add", "date_sub"];
 
-impl Binder<'_> {
-    pub(super) fn simplified(&mut self, condition: Expr) -> Expr {
-        simplified(&condition, &mut self.bindings.slots.known).unwrap_or(condition)
-    }
+/// Appends the terms of a condition, without the parts that are known not to matter.
+pub(super) fn add_simplified(condition: Expr, known: &mut Known, terms: &mut Vec<Expr>) {
+    simplified(&condition, known).unwrap_or(condition).split_into(terms);
 }
 
 /// Returns a condition that holds for the same rows, if there is a simpler one.

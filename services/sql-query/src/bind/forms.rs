@@ -5,7 +5,6 @@
 
 use sql_types::{Kind, Type};
 
-use super::Binder;
 use crate::stack::with_stack;
 use crate::syntax::tree::{Call, Case, Expr, Literal};
 
@@ -15,7 +14,10 @@ const NUMBER_LENGTH_MAX: usize = 18;
 /// The error names the first form that is not plain.
 type Verdict = Result<(), &'static str>;
 
-impl<'a> Binder<'a> {
+/// It holds a function that returns the type of an expression, unless that is wrong.
+pub(super) struct FormCheck<F>(pub F);
+
+impl<'a, F: FnMut(&'a Expr) -> Option<Type>> FormCheck<F> {
     /// Passes only columns, ordinary literals, and calls that are bound as they are written.
     pub(super) fn check_form(&mut self, expr: &'a Expr) -> Verdict {
         with_stack(|| match expr {
@@ -89,7 +91,7 @@ impl<'a> Binder<'a> {
     }
 
     fn has_type(&mut self, expr: &'a Expr, is_such: fn(&Type) -> bool) -> bool {
-        self.expression(expr).is_ok_and(|it| is_such(&it.ty))
+        self.0(expr).is_some_and(|ty| is_such(&ty))
     }
 }
 

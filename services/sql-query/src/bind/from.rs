@@ -1,11 +1,17 @@
 //! Binds the FROM clause and its joins.
 
+use std::sync::Arc;
+
 use sql_types::{Error, Result, Type};
 
 use super::Binder;
 use super::branches::for_condition;
+use super::folding::add_simplified;
+use super::json_table::json_table;
 use super::scope::{Clause, Field, ambiguous, names};
-use crate::ir::{Expr, Joined, Member, Op};
+use super::wide::exact_operands;
+use crate::ir::partition::Partitioner;
+use crate::ir::{Expr, Joined, Member, Op, Slot, SourceKind};
 use crate::schema::same_name;
 use crate::stack::with_stack;
 use crate::syntax::rewrite::Edit;
@@ -36,9 +42,9 @@ impl<'a> Binder<'a> {
             if kind == JoinKind::Right && dependencies.outer.iter().any(|&slot| left.owns(slot)) {
                 return Err(Error::unsupported("a lateral reference to the left of a RIGHT JOIN"));
             }
-            if let JoinCondition::Natural(place) = *constraint {
-                let names = self.common_names(start, middle);
-                self.edit(place, |_| Edit::Using(names, place.end));
+            if let (Some(edits), &JoinCondition::Natural(place)) = (&mut self.edits, constraint) {
+                let names = self.scopes.current().common_names(start, middle);
+                edits.add(place, Edit::Using(names, place.end));
             }
             left = self.join(left, right, kind, constraint, start, middle)?;
             check_size(&left)?;
@@ -62,13 +68,13 @@ impl<'a> Binder<'a> {
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (start, Clause::On);
                 let condition = for_condition(self.expression(condition)?);
-                self.simplified(condition).split_into(&mut conditions);
+                add_simplified(condition, &mut self.bindings.slots.known, &mut conditions);
                 let scope = self.scope();
                 (scope.first_visible, scope.clause) = (0, Clause::From);
                 None
             }
             JoinCondition::Using(names) => Some(names.clone()),
-            JoinCondition::Natural(_) => Some(self.common_names(start, middle)),
+            JoinCondition::Natural(_) => Some(self.scope().common_names(start, middle)),
             JoinCondition::None => None,
         };
         let mut fields = self.scope().fields.split_off(start);
@@ -96,17 +102,6 @@ impl<'a> Binder<'a> {
         Ok(joined)
     }
 
-    /// Returns the columns by which NATURAL joins the fields from `start` with those from `middle`.
-    fn common_names(&mut self, start: usize, middle: usize) -> Vec<String> {
-        let (left, right) = self.scope().fields[start..].split_at(middle - start);
-        let shown = |field: &&Field| !field.shadowed && !field.invisible;
-        let names = left.iter().filter(shown).map(|field| field.item.name.clone());
-        let in_right = |name: &String| {
-            right.iter().filter(shown).any(|field| same_name(&field.item.name, name))
-        };
-        names.filter(in_right).collect()
-    }
-
     /// Returns the conditions of USING. The common columns of `first` move to its front, and those
     /// of `second` lose their unqualified names.
     fn merge_columns(
@@ -131,8 +126,8 @@ impl<'a> Binder<'a> {
             second[merged].shadowed = true;
             let sides = vec![first[kept].item.expr.clone(), second[merged].item.expr.clone()];
             sides.iter().for_each(|side| self.note(side));
-            let sides = self.exact_operands(sides)?;
-            conditions.push(self.function("=", sides)?);
+            let sides = exact_operands(sides, &mut self.typer())?;
+            conditions.push(self.typer().function("=", sides)?);
         }
         first.sort_by_key(|field| !names.iter().any(|name| is_named(field, name)));
         Ok(conditions)
@@ -144,8 +139,7 @@ impl<'a> Binder<'a> {
             Factor::Dual => Ok(Joined::default()),
             Factor::Table(table) => {
                 let path = names(&table.path);
-                self.note_bare_table(&table.path);
-                let joined = self.named_table(&path, table.alias.as_deref(), &table.hints)?;
+                let joined = self.named_table(&table.path, table.alias.as_deref(), &table.hints)?;
                 self.read_partitions(joined, &path, &table.partitions)
             }
             Factor::Derived { query, alias, lateral } => {
@@ -154,9 +148,56 @@ impl<'a> Binder<'a> {
             Factor::Nested(joins) => with_stack(|| self.joins(joins)),
             Factor::JsonTable { document, rows, alias } => {
                 let unnamed = || Error::new(3667, "Every table function must have an alias");
-                self.json_table(document, rows, alias.as_ref().ok_or_else(unnamed)?)
+                let alias = alias.as_ref().ok_or_else(unnamed)?;
+                let (document, dependencies) =
+                    self.tracked(|binder| binder.expression(document))?;
+                let filled = json_table(document, rows, alias, &mut self.bindings.slots, self.cx)?;
+                self.scopes.add_table(filled.into_source(alias.clone(), dependencies.outer, true))
             }
         }
+    }
+
+    /// Lets a statement read and write only some partitions of the table at `path`.
+    pub(super) fn read_partitions(
+        &mut self,
+        mut table: Joined,
+        path: &[&str],
+        names: &[String],
+    ) -> Result<Joined> {
+        let Some((first, partitions)) = self.select_partitions(&table, path, names)? else {
+            return Ok(table);
+        };
+        let columns = partitions.columns().iter().map(|&at| {
+            self.bindings.slots.mark_used(first + at);
+            Expr::slot(first + at, partitions.table().columns[at].ty.clone())
+        });
+        let (columns, test) = (columns.collect(), Op::InPartitions(partitions));
+        table.conditions.push(Expr::new(test, columns, Type::boolean().not_null()));
+        Ok(table)
+    }
+
+    /// The same for writes alone. Returns the table's first slot with its selection, if any.
+    pub fn select_partitions(
+        &mut self,
+        table: &Joined,
+        path: &[&str],
+        names: &[String],
+    ) -> Result<Option<(Slot, Arc<Partitioner>)>> {
+        if names.is_empty() {
+            return Ok(None);
+        }
+        let (name, sources) = (self.origin.table_name(path)?, table.sources());
+        let stored = sources.first().and_then(|source| match &source.kind {
+            SourceKind::Stored(stored) => Some((source.slots.start, &stored.layout.table)),
+            _ => None,
+        });
+        // The table of a view has another name.
+        let Some((first, table)) = stored.filter(|(_, table)| table.name == name) else {
+            return Err(Error::new(1747, "PARTITION () clause on non partitioned table"));
+        };
+        let selection = (first, Arc::new(Partitioner::selecting(table, names)?));
+        self.bindings.partitions.push(selection.clone());
+        Ok(Some(selection))
     }
 }
 

@@ -5,70 +5,60 @@ use std::collections::BTreeSet;
 use sql_types::work::spend;
 use sql_types::{Error, Result, SqlMode, Type};
 
-use super::Binder;
+use super::Typer;
 use super::scope::Field;
-use crate::ir::{Block, Edge, Expr, Joined, Member, Op, Slot, slots_of};
+use crate::ir::{Block, Edge, Expr, Grouping, Joined, Member, Op, Slot, slots_of};
 
-impl Binder<'_> {
-    pub(super) fn complete_grouping(
-        &mut self,
-        block: &mut Block,
-        rollup: bool,
-        fields: &[Field],
-    ) -> Result<()> {
-        if self.cx.mode.has(SqlMode::ONLY_FULL_GROUP_BY) {
-            check_groups(block, rollup, fields)?;
-            check_distinct(block, fields)?;
-        }
-        if rollup {
-            self.prepare_rollup(block)?;
-        }
-        if block.grouping.as_ref().is_some_and(|grouping| grouping.keys.is_empty()) {
-            // Without any row, the columns that are not aggregated are NULL.
-            for item in &mut block.items {
-                if item.expr.reads(|slot| block.from.owns(slot)) {
-                    item.expr = item.expr.nullable();
-                }
+pub(super) fn complete_grouping(
+    block: &mut Block,
+    fields: &[Field],
+    typer: &mut Typer,
+) -> Result<()> {
+    if typer.cx.mode.has(SqlMode::ONLY_FULL_GROUP_BY) {
+        check_groups(block, fields)?;
+        check_distinct(block, fields)?;
+    }
+    prepare_rollup(block, typer)?;
+    if block.grouping.as_ref().is_some_and(|grouping| grouping.keys.is_empty()) {
+        // Without any row, the columns that are not aggregated are NULL.
+        for item in &mut block.items {
+            if item.expr.reads(|slot| block.from.owns(slot)) {
+                item.expr = item.expr.nullable();
             }
         }
-        if later_exprs(block).any(|expr| has_grouping(expr)) {
-            return Err(Error::new(1111, "Invalid use of group function"));
-        }
-        Ok(())
     }
+    if later_exprs(block).any(|expr| has_grouping(expr)) {
+        return Err(Error::new(1111, "Invalid use of group function"));
+    }
+    Ok(())
+}
 
-    /// Makes the clauses after grouping read the keys from slots that are NULL in rows of totals.
-    fn prepare_rollup(&mut self, block: &mut Block) -> Result<()> {
-        let Some(grouping) = &mut block.grouping else { return Ok(()) };
-        let keys = grouping.keys.clone();
-        let slots = self.bindings.slots.allocate(keys.len() + 1);
-        grouping.rollup = Some(slots.start);
-        let level = Expr::slot(slots.end - 1, Type::bigint().not_null());
-        let mut failure = None;
-        let mut replace = |expr: &Expr| {
-            let key_of = |expr: &Expr| keys.iter().position(|key| key.is_same(expr));
-            if let Some(at) = key_of(expr) {
-                return Some(Expr::slot(slots.start + at, expr.ty.clone()).nullable());
-            }
-            let Op::Grouping = expr.op else { return None };
-            let bits =
-                expr.args.iter().enumerate().try_fold(Expr::integer(0), |bits, (at, arg)| {
-                    let message =
-                        format!("Argument #{} of GROUPING function is not in GROUP BY", at + 1);
-                    let key = key_of(arg).ok_or_else(|| Error::new(3602, message))?;
-                    let total =
-                        self.function("<=", vec![level.clone(), Expr::integer(key as i64)])?;
-                    let shifted = self.function("*", vec![bits, Expr::integer(2)])?;
-                    self.function("+", vec![shifted, total])
-                });
-            bits.map_err(|error| failure = Some(error)).ok()
-        };
-        for expr in later_exprs(block) {
-            spend(1)?;
-            *expr = expr.rewrite(&mut replace);
+/// Makes the clauses after grouping read the keys from slots that are NULL in rows of totals.
+fn prepare_rollup(block: &mut Block, typer: &mut Typer) -> Result<()> {
+    let Some(Grouping { keys, rollup: Some(first), .. }) = &block.grouping else { return Ok(()) };
+    let (keys, first) = (keys.clone(), *first);
+    let level = Expr::slot(first + keys.len(), Type::bigint().not_null());
+    let mut failure = None;
+    let mut replace = |expr: &Expr| {
+        let key_of = |expr: &Expr| keys.iter().position(|key| key.is_same(expr));
+        if let Some(at) = key_of(expr) {
+            return Some(Expr::slot(first + at, expr.ty.clone()).nullable());
         }
-        failure.map_or(Ok(()), Err)
+        let Op::Grouping = expr.op else { return None };
+        let bits = expr.args.iter().enumerate().try_fold(Expr::integer(0), |bits, (at, arg)| {
+            let message = format!("Argument #{} of GROUPING function is not in GROUP BY", at + 1);
+            let key = key_of(arg).ok_or_else(|| Error::new(3602, message))?;
+            let total = typer.function("<=", vec![level.clone(), Expr::integer(key as i64)])?;
+            let shifted = typer.function("*", vec![bits, Expr::integer(2)])?;
+            typer.function("+", vec![shifted, total])
+        });
+        bits.map_err(|error| failure = Some(error)).ok()
+    };
+    for expr in later_exprs(block) {
+        spend(1)?;
+        *expr = expr.rewrite(&mut replace);
     }
+    failure.map_or(Ok(()), Err)
 }
 
 fn has_grouping(expr: &Expr) -> bool {
@@ -95,10 +85,10 @@ fn later_exprs(block: &mut Block) -> impl Iterator<Item = &mut Expr> {
     items.chain(order).chain(late).chain(&mut block.having).chain(windows)
 }
 
-fn check_groups(block: &Block, rollup: bool, fields: &[Field]) -> Result<()> {
+fn check_groups(block: &Block, fields: &[Field]) -> Result<()> {
     let Some(grouping) = &block.grouping else { return Ok(()) };
     let mut known: BTreeSet<Slot> = grouping.keys.iter().filter_map(Expr::as_slot).collect();
-    if !rollup {
+    if grouping.rollup.is_none() {
         loop {
             spend(1)?;
             let count = known.len();

@@ -1,12 +1,12 @@
 //! Binds JSON_TABLE.
 
 use sql_types::{
-    Argument, Charset, Collation, Declaration, Error, Function, Kind, Result, Type, Value,
+    Argument, Charset, Collation, Context, Declaration, Error, Function, Kind, Result, Type, Value,
 };
 
-use super::Binder;
 use super::query::Filled;
-use crate::ir::{Expr, Item, Joined, JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
+use crate::ir::{Expr, Item, JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
+use crate::plan::Slots;
 use crate::stack::with_stack;
 use crate::syntax::tree::{self as ast, Fallback};
 use crate::values::literal_value;
@@ -23,59 +23,57 @@ const KINDS: [(&str, Kind); 25] = [
     ("mediumtext", Kind::MediumText), ("longtext", Kind::LongText), ("json", Kind::Json),
 ];
 
-impl<'a> Binder<'a> {
-    pub(super) fn json_table(
-        &mut self,
-        document: &'a ast::Expr,
-        given: &ast::JsonRows,
-        alias: &str,
-    ) -> Result<Joined> {
-        let (document, dependencies) = self.tracked(|binder| binder.expression(document))?;
-        let (first, mut items) = (self.bindings.slots.count(), Vec::new());
-        let rows = self.json_rows(given, &mut items)?;
-        super::table::rename(&mut items, [].iter())?;
-        let arguments = [Type::json(), Type::new(Kind::Text)].map(Argument::from);
-        let extract = Function::resolve("json_extract", &arguments, self.cx)?;
-        let (alias, slots) = (alias.to_owned(), first..first + items.len());
-        let table = JsonTable { alias: alias.clone(), document, rows, slots, extract };
-        let node = Node::new(Operator::JsonTable(Box::new(table)), 10.0);
-        let (source, fields) =
-            Filled { node, first, items }.into_source(alias, dependencies.outer, true);
-        self.scopes.add_fields(fields)?;
-        Ok(Joined::of(source))
-    }
+pub(super) fn json_table(
+    document: Expr,
+    given: &ast::JsonRows,
+    alias: &str,
+    slots: &mut Slots,
+    cx: &Context,
+) -> Result<Filled> {
+    let (first, mut items) = (slots.count(), Vec::new());
+    let rows = json_rows(given, &mut items, slots, cx)?;
+    super::table::rename(&mut items, [].iter())?;
+    let arguments = [Type::json(), Type::new(Kind::Text)].map(Argument::from);
+    let extract = Function::resolve("json_extract", &arguments, cx)?;
+    let (alias, slots) = (alias.to_owned(), first..first + items.len());
+    let table = JsonTable { alias, document, rows, slots, extract };
+    let node = Node::new(Operator::JsonTable(Box::new(table)), 10.0);
+    Ok(Filled { node, first, items })
+}
 
-    fn json_rows(&mut self, given: &ast::JsonRows, items: &mut Vec<Item>) -> Result<JsonRows> {
-        let text = |path: &ast::Literal| literal_value(path).map(|path| path.to_text(self.cx));
-        let mut rows =
-            JsonRows { path: text(&given.path)?, columns: Vec::new(), nested: Vec::new() };
-        for column in &given.columns {
-            let (name, ty, content) = match column {
-                ast::JsonColumn::Nested(nested) => {
-                    let bind = || self.json_rows(nested, items);
-                    rows.nested.push(with_stack(bind)?);
-                    continue;
-                }
-                ast::JsonColumn::Ordinality(name) => {
-                    (name, Type::unsigned_bigint(), JsonContent::Ordinal)
-                }
-                ast::JsonColumn::Value(column) => {
-                    let path = literal_value(&column.path)?.to_text(self.cx);
-                    let (on_empty, on_error) =
-                        (fallback(&column.on_empty)?, fallback(&column.on_error)?);
-                    let content = match column.exists {
-                        true => JsonContent::Exists(path),
-                        false => JsonContent::Value { path, on_empty, on_error },
-                    };
-                    (&column.name, column_type(&column.name, &column.ty)?, content)
-                }
-            };
-            let (name, slot) = (name.clone(), self.bindings.slots.allocate(1).start);
-            items.push(Item::computed(Expr::slot(slot, ty.clone()), name.clone()));
-            rows.columns.push(JsonColumn { name, slot, ty, content });
-        }
-        Ok(rows)
+fn json_rows(
+    given: &ast::JsonRows,
+    items: &mut Vec<Item>,
+    slots: &mut Slots,
+    cx: &Context,
+) -> Result<JsonRows> {
+    let text = |path: &ast::Literal| literal_value(path).map(|path| path.to_text(cx));
+    let mut rows = JsonRows { path: text(&given.path)?, columns: Vec::new(), nested: Vec::new() };
+    for column in &given.columns {
+        let (name, ty, content) = match column {
+            ast::JsonColumn::Nested(nested) => {
+                rows.nested.push(with_stack(|| json_rows(nested, items, slots, cx))?);
+                continue;
+            }
+            ast::JsonColumn::Ordinality(name) => {
+                (name, Type::unsigned_bigint(), JsonContent::Ordinal)
+            }
+            ast::JsonColumn::Value(column) => {
+                let path = text(&column.path)?;
+                let (on_empty, on_error) =
+                    (fallback(&column.on_empty)?, fallback(&column.on_error)?);
+                let content = match column.exists {
+                    true => JsonContent::Exists(path),
+                    false => JsonContent::Value { path, on_empty, on_error },
+                };
+                (&column.name, column_type(&column.name, &column.ty)?, content)
+            }
+        };
+        let (name, slot) = (name.clone(), slots.allocate(1).start);
+        items.push(Item::computed(Expr::slot(slot, ty.clone()), name.clone()));
+        rows.columns.push(JsonColumn { name, slot, ty, content });
     }
+    Ok(rows)
 }
 
 fn fallback(clause: &Fallback) -> Result<Option<Value>> {

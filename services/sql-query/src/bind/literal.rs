@@ -1,13 +1,10 @@
-//! Literals, parameters and system variables.
+//! Literals and parameters.
 
-use sql_types::{
-    Cast, Charset, Coercibility, Collation, Context, Error, Function, Kind, Result, Type, Value,
-};
+use sql_types::{Cast, Charset, Collation, Context, Error, Function, Kind, Result, Type, Value};
 
-use super::Binder;
+use super::Typer;
 use crate::indexed::has_offset;
-use crate::ir::{CacheId, Expr, Op};
-use crate::session::VariableScope;
+use crate::ir::{Expr, Op};
 use crate::syntax::tree::{self as ast, Literal};
 use crate::values::literal_value;
 
@@ -26,7 +23,7 @@ pub(crate) fn parameter_type(value: &Value, collation: Collation) -> Type {
     ty
 }
 
-impl<'a> Binder<'a> {
+impl Typer<'_> {
     pub(super) fn constant(&self, value: Value) -> Expr {
         let value = match value {
             Value::Text(bytes) if self.origin.collation == Collation::Binary => {
@@ -40,7 +37,7 @@ impl<'a> Binder<'a> {
 
     pub(super) fn literal(&self, literal: &Literal) -> Result<Expr> {
         if let Literal::Parameter(at) = *literal {
-            let ty = self.bindings.parameters.get(at);
+            let ty = self.parameters.get(at);
             let ty = ty.ok_or_else(|| Error::syntax("a parameter (?) has no value"))?;
             return Ok(Expr::new(Op::Parameter(at), Vec::new(), ty.clone()));
         }
@@ -77,9 +74,10 @@ impl<'a> Binder<'a> {
         let mut strict = Context::new(self.cx.now_micros, 0);
         (strict.mode, strict.strict) = (self.cx.mode, true);
         // A definition can have an offset only if it was made in UTC.
-        if self.privileges.has_session() && !self.origin.in_view && has_offset(&Value::from(text)) {
+        if !self.origin.is_definition() && !self.origin.in_view() && has_offset(&Value::from(text))
+        {
             strict.zone = self.cx.zone.clone();
-            self.bindings.reads_variables = true;
+            self.effects.reads_variables = true;
         }
         let function = Function::cast(&Type::new(Kind::Text), cast, &strict)?;
         match function.call(&[Value::from(text)], &strict) {
@@ -87,28 +85,6 @@ impl<'a> Binder<'a> {
             _ if literal.is_escape => Ok(self.constant(Value::from(text))),
             _ => Err(Error::new(1525, format!("Incorrect {name} value: '{text}'"))),
         }
-    }
-
-    pub(super) fn system_variable(&mut self, path: &[String]) -> Result<Expr> {
-        let path: Vec<String> = path.iter().map(|part| part.to_lowercase()).collect();
-        let (scope, name) = match &path[..] {
-            [scope, name] if scope == "global" => (VariableScope::Global, name.clone()),
-            [scope, name] if scope == "session" || scope == "local" => {
-                (VariableScope::Session, name.clone())
-            }
-            _ => (VariableScope::Default, path.join(".")),
-        };
-        self.bindings.reads_variables = true;
-        let value = self.privileges.session("a variable")?.system_variable(scope, &name)?;
-        let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
-        if ty.is_string() {
-            ty.coercibility = Coercibility::System;
-        }
-        if self.bindings.usage.calls_functions && scope != VariableScope::Global && !value.is_null()
-        {
-            return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
-        }
-        Ok(Expr::constant(value, ty))
     }
 }
 

@@ -3,6 +3,11 @@
 //! It allocates slots for each table reference, and notes which slots are read. Subqueries are
 //! planned as soon as they are bound. Simple derived tables and views are merged into the query
 //! that uses them, so that its conditions can use their indexes.
+//!
+//! [`Binder`] only walks the syntax tree: from `query` through `select`, `from`, `table`, `view` and
+//! `cte` to `expression`, and on through `call`, `aggregate`, `window` and `subquery`. Its parts own
+//! the state: [`Scopes`], [`Ctes`], [`Privileges`], [`Targets`] and [`Effects`]. Once the operands of
+//! an operation are bound, [`Typer`] applies MySQL's rules for types and builds the expression.
 
 mod aggregate;
 pub(crate) mod assignment;
@@ -15,6 +20,7 @@ mod compare;
 mod convertible;
 mod cte;
 mod date_coercion;
+mod effects;
 mod expression;
 mod folding;
 mod forms;
@@ -32,30 +38,34 @@ pub(crate) mod row;
 pub(crate) mod scope;
 mod search;
 pub(crate) mod select;
+mod subquery;
 pub(crate) mod table;
+mod typer;
 mod variables;
 mod view;
 mod wide;
 mod window;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
+use std::mem::take;
 use std::sync::Arc;
 
 use sql_types::{Collation, Context, Error, Result, Type};
 
 use crate::ir::partition::Partitioner;
-use crate::ir::{Alternatives, Block, CacheId, Expr, Lock, Slot, Subquery, ViewCheck};
-use crate::plan::{Slots, plan_block};
+use crate::ir::{Expr, Lock, Slot, ViewCheck};
+use crate::plan::Slots;
 use crate::schema::{Table, TableId, TableName};
 use crate::session::Session;
 use crate::stack::with_stack;
 use crate::syntax::rewrite::Edits;
-use crate::syntax::{Call, too_deep, tree};
+use crate::syntax::{too_deep, tree};
 use cte::Ctes;
-use privileges::NamedInView;
-use privileges::Privileges;
+use effects::Effects;
+use privileges::{NamedInView, Privileges};
 use scope::{Clause, Scope, Scopes};
 use table::Targets;
+use typer::Typer;
 
 pub(crate) use assignment::{bulk_rows, copied_form};
 pub use call_log::BoundCall;
@@ -80,12 +90,7 @@ pub(crate) struct Bindings {
     pub usage: Usage,
     /// Whether the statement is an INSERT, a REPLACE, an UPDATE or a DELETE.
     pub writes: bool,
-    /// Whether the plan depends on the values or types of variables.
-    pub reads_variables: bool,
-    /// All calls so far, if they are wanted.
-    pub seen: Option<Vec<BoundCall>>,
-    /// Whether user variables may change while the statement runs.
-    pub assigns: bool,
+    pub effects: Effects,
     /// The lock on tables that have no locking clause.
     pub default_lock: Option<Lock>,
     /// Each use of a stored table so far, in order.
@@ -94,8 +99,6 @@ pub(crate) struct Bindings {
     reads_target: bool,
     /// Whether such a derived table or view is materialized.
     copies_targets: bool,
-    /// The types of the user variables that the statement has assigned so far.
-    assigned: HashMap<String, Type>,
     /// Every slot that a name has resolved to, in order.
     pub resolved: Vec<Slot>,
     pub in_views: Vec<NamedInView>,
@@ -103,12 +106,6 @@ pub(crate) struct Bindings {
     pub view_checks: Vec<(ViewCheck, bool)>,
     /// The first slots of the tables that are named with PARTITION, each with its partitions.
     pub partitions: Vec<(Slot, Arc<Partitioner>)>,
-    /// How many volatile expressions and queries there are so far.
-    volatile_count: usize,
-    /// How many of them are calls of stored functions.
-    volatile_stored_count: usize,
-    /// How many calls of stored functions there are so far, deterministic or not.
-    stored_count: usize,
     query_count: usize,
     query_depth: usize,
 }
@@ -120,17 +117,15 @@ pub(crate) struct Usage {
     pub tables: Vec<(Arc<Table>, bool)>,
     /// Those of them that the statement or one of its views names, unlike those of foreign keys.
     pub named: BTreeMap<TableId, bool>,
-    pub calls_functions: bool,
+
     pub has_triggers: bool,
-    /// The calls in the statement and its views whose results the rows alone do not decide.
-    pub calls: BTreeSet<Call>,
     /// Whether FOR UPDATE applies to a table that is not temporary.
     pub locks_for_update: bool,
 }
 
 impl Bindings {
     pub fn new(parameters: Vec<Type>, assigns: bool) -> Bindings {
-        Bindings { parameters, assigns, ..Bindings::default() }
+        Bindings { parameters, effects: Effects::new(assigns), ..Bindings::default() }
     }
 
     /// Returns whether an UPDATE or a DELETE must be bound again, and prepares for that.
@@ -140,11 +135,15 @@ impl Bindings {
     pub fn restart_for_copies(&mut self, may_write_early: bool) -> bool {
         let restarts = self.reads_target && may_write_early;
         if restarts {
-            let (seen, default_lock) = (self.seen.take().map(|_| Vec::new()), self.default_lock);
-            let fresh = Bindings::new(std::mem::take(&mut self.parameters), self.assigns);
-            let known = std::mem::take(&mut self.slots.known);
-            *self = Bindings { seen, default_lock, copies_targets: true, writes: true, ..fresh };
-            self.slots.known = known;
+            let mut fresh = Bindings::new(take(&mut self.parameters), self.effects.assigns);
+            fresh.effects.log = self.effects.log.take().map(|_| Vec::new());
+            fresh.slots.known = take(&mut self.slots.known);
+            *self = Bindings {
+                default_lock: self.default_lock,
+                copies_targets: true,
+                writes: true,
+                ..fresh
+            };
         }
         restarts
     }
@@ -172,19 +171,43 @@ pub(crate) struct Binder<'a> {
 }
 
 /// What the meaning of a text depends on.
-#[derive(Default)]
 pub(crate) struct Origin {
     database: Option<String>,
     /// The collation of literals: that of the connection, or of the view.
     collation: Collation,
-    in_view: bool,
-    /// Whether the expression of a table's definition is being defined, rather than stored.
-    is_new: bool,
+    text: Text,
     /// In the ORDER BY of an expanded view, a name that could be a column or an alias is the alias.
     prefers_aliases: bool,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Text {
+    Statement,
+    /// The query of a view that a statement uses.
+    View,
+    /// The query of a view that is being expanded.
+    Expansion,
+    /// An expression that is bound without a session, above all one of a table's definition.
+    Definition,
+    /// Such an expression that is not stored yet.
+    NewDefinition,
+}
+
 impl Origin {
+    /// The expressions of a table keep the rules by which their stored values were computed.
+    fn is_definition(&self) -> bool {
+        matches!(self.text, Text::Definition | Text::NewDefinition)
+    }
+
+    /// Whether an earlier release may have accepted the text.
+    fn is_stored(&self) -> bool {
+        matches!(self.text, Text::View | Text::Expansion | Text::Definition)
+    }
+
+    fn in_view(&self) -> bool {
+        self.text == Text::View
+    }
+
     pub fn table_name(&self, path: &[&str]) -> Result<TableName> {
         let (database, name) = match *path {
             [name] => (self.database.clone().ok_or_else(Error::no_database)?, name),
@@ -216,10 +239,20 @@ impl<'a> Binder<'a> {
         if let Some(session) = &session {
             bindings.slots.switches = session.settings().optimizer;
         }
-        let origin = Origin { database, collation: cx.collation, ..Origin::default() };
+        let text = if session.is_some() { Text::Statement } else { Text::Definition };
+        let origin = Origin { database, collation: cx.collation, text, prefers_aliases: false };
         let privileges = Privileges::new(session);
         let (scopes, ctes, targets, edits) = Default::default();
         Binder { cx, bindings, origin, privileges, scopes, ctes, targets, edits }
+    }
+
+    pub fn typer(&mut self) -> Typer<'_> {
+        let Bindings { parameters, effects, .. } = &mut *self.bindings;
+        Typer { cx: self.cx, origin: &self.origin, scopes: &self.scopes, parameters, effects }
+    }
+
+    pub fn scope(&mut self) -> &mut Scope<'a> {
+        self.scopes.current()
     }
 
     /// Binds an expression that belongs to no query.
@@ -243,10 +276,8 @@ impl<'a> Binder<'a> {
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<(T, Dependencies)> {
         let first_own = self.bindings.slots.count();
-        let (mark, volatile_count) = (self.bindings.resolved.len(), self.bindings.volatile_count);
-        let built_in = |it: &Bindings| it.volatile_count - it.volatile_stored_count;
-        let built_in_before = built_in(&*self.bindings);
-        let (uses_before, stored_count) = (self.bindings.uses.len(), self.bindings.stored_count);
+        let (mark, uses_before) = (self.bindings.resolved.len(), self.bindings.uses.len());
+        let before = self.bindings.effects.counts;
         let bound = bind(self)?;
         // An aggregate in a subquery may belong to an enclosing query.
         let is_outer = |slot: &Slot| *slot < first_own || self.scopes.has_aggregate(*slot);
@@ -254,13 +285,14 @@ impl<'a> Binder<'a> {
             self.bindings.resolved[mark..].iter().copied().filter(is_outer).collect();
         outer.sort_unstable();
         outer.dedup();
-        let volatile = self.bindings.volatile_count > volatile_count;
+        let after = self.bindings.effects.counts;
+        let volatile = after.volatile() > before.volatile();
         let uses = &self.bindings.uses[uses_before..];
         let reads_target = self.targets.is_any_of(uses);
         self.bindings.reads_target |= reads_target;
-        let is_materialized = built_in(&*self.bindings) > built_in_before
+        let is_materialized = after.volatile_built_in > before.volatile_built_in
             || reads_target && self.bindings.copies_targets;
-        let calls_function = self.bindings.stored_count > stored_count;
+        let calls_function = after.stored > before.stored;
         Ok((bound, Dependencies { outer, volatile, calls_function, is_materialized }))
     }
 
@@ -281,27 +313,5 @@ impl<'a> Binder<'a> {
         let bound = with_stack(|| bind(self));
         self.bindings.query_depth -= 1;
         bound
-    }
-
-    fn plan_subquery(
-        &mut self,
-        block: Block,
-        mut alternatives: Alternatives,
-        dependencies: Dependencies,
-    ) -> Arc<Subquery> {
-        alternatives.is_memoized = self.may_rewrite(&dependencies)
-            && !dependencies.outer.is_empty()
-            && self.bindings.slots.switches.subquery_to_derived
-            && !self.bindings.reads_variables;
-        let Dependencies { outer, volatile, calls_function, .. } = dependencies;
-        alternatives.runs_for_each_row = calls_function && !outer.is_empty();
-        let rows = plan_block(block, !outer.is_empty(), &mut self.bindings.slots);
-        Arc::new(Subquery { id: CacheId::new(), rows, outer, volatile, alternatives })
-    }
-
-    /// Returns whether it cannot matter when, or how often, a subquery reads its tables. A write or
-    /// its triggers may change them.
-    fn may_rewrite(&self, subquery: &Dependencies) -> bool {
-        !subquery.volatile && !self.bindings.usage.calls_functions && !self.bindings.writes
     }
 }

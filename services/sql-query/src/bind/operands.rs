@@ -4,20 +4,24 @@ use std::cmp::Ordering;
 
 use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type, Value};
 
-use super::Binder;
+use super::Typer;
 use super::branches::deliver;
 use super::charsets::{prefer_first, unmix};
 use super::coercion::Coercion;
+use super::convertible::convertible;
+use super::date_coercion::dates_without_nulls;
 use super::expression::without_json;
 use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
 use super::scope::Clause;
+use super::variables::infer_unset;
+use super::wide::exact_operands;
 use crate::ir::{Comparison, Expr, Op};
 
-impl Binder<'_> {
+impl Typer<'_> {
     /// Binds a comparison of the first operand with each of the others.
     pub(super) fn comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        self.infer_unset(&mut operands);
-        let mut operands = self.exact_operands(operands)?;
+        infer_unset(&mut operands, self.cx);
+        let mut operands = exact_operands(operands, self)?;
         let scope =
             self.scopes.0.last().filter(|it| matches!(it.clause, Clause::Where | Clause::On));
         let Some(is_wanted) = scope.and_then(|scope| scope.position.own) else {
@@ -75,8 +79,7 @@ impl Binder<'_> {
     }
 
     fn adapted_comparison(&mut self, name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        // The expressions of a table keep the rules by which their stored values were computed.
-        if self.privileges.has_session() {
+        if !self.origin.is_definition() {
             if name == "between" {
                 operands = unmix(name, operands)?;
             }
@@ -84,7 +87,7 @@ impl Binder<'_> {
         }
         let first = operands[0].clone();
         let is_list = name == "in" && operands.len() > 2;
-        if is_list && self.privileges.has_session() {
+        if is_list && !self.origin.is_definition() {
             self.adapt_list(&mut operands)?;
         }
         for value in &mut operands[1..] {
@@ -124,7 +127,7 @@ impl Binder<'_> {
     /// Binds the test of one branch of `CASE operand WHEN value`. No constant takes the type of a
     /// column there, but any string is read as a time if the operand is one.
     pub(super) fn case_test(&mut self, operand: Expr, value: Expr) -> Result<Expr> {
-        let pair = if !self.privileges.has_session() {
+        let pair = if self.origin.is_definition() {
             vec![operand, value]
         } else if operand.ty.kind == Kind::Time && value.ty.is_text() {
             vec![operand.clone(), self.as_operand(&value, &operand)?]
@@ -143,7 +146,7 @@ impl Binder<'_> {
             let ty = a.ty.clone().with_nullable(true);
             let same_if_equal = Expr::new(Op::Case, vec![test, a.clone(), Expr::null()], ty);
             return self.function("nullif", vec![a, same_if_equal]);
-        } else if !self.privileges.has_session() {
+        } else if self.origin.is_definition() {
             return self.function("nullif", vec![a, b]);
         } else if is_year(&a, &b) {
             let test = self.adapted_comparison("=", vec![a.clone(), b])?;
@@ -157,13 +160,18 @@ impl Binder<'_> {
     /// compare the item itself, because it turns the subquery into a join or into an expression.
     pub(super) fn any_operands(
         &mut self,
-        [left, item]: [Expr; 2],
+        operator: &str,
+        [left, item]: [&Expr; 2],
         is_joined: bool,
     ) -> Result<Vec<Expr>> {
+        self.record("in", [left, item]);
         let converts = is_joined && left.ty.kind == Kind::Year;
-        let item = if converts { self.adapted(&item, &left)? } else { item };
-        let left = if item.ty.kind == Kind::Year { self.adapted(&left, &item)? } else { left };
-        self.exact_operands(vec![left, item])
+        let item = if converts { self.adapted(item, left)? } else { item.clone() };
+        let left =
+            if item.ty.kind == Kind::Year { self.adapted(left, &item)? } else { left.clone() };
+        let sides = unmix(operator, exact_operands(vec![left, item], self)?)?;
+        let sides = self.without_time(convertible(operator, sides, self.origin)?)?;
+        Ok(dates_without_nulls(operator, lenient_dates(operator, sides)))
     }
 
     /// For an operator such as `=`, a string beside a DATE loses its time, unless one is constant.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
 
-use super::call::dependent_call;
 use super::row::{generated_columns, row_expression};
+use super::typer::dependent_call;
 use crate::indexed::{differing_columns, outside_utc};
 use crate::ir::partition::{Partitioner, compute, not_allowed, not_of_columns};
 use crate::ir::{Expr, Op, Slot, slots_of};

@@ -69,10 +69,6 @@ impl<'a> Privileges<'a> {
         })
     }
 
-    pub fn has_session(&self) -> bool {
-        self.session.is_some()
-    }
-
     pub fn check(&mut self, privilege: Privilege, name: &TableName) -> Result<()> {
         self.check_as(self.definer.clone(), privilege, name)
     }

@@ -1,90 +1,55 @@
-//! Binds the variables of stored programs, and calls of stored functions.
+//! The calls of stored functions, and the types of their results and of programs' variables.
 
-use super::Binder;
+use std::sync::Arc;
+
+use sql_types::{Coercibility, Context, Error, Function, Kind, Level, Result, Type};
+
 use super::assignment::stored_form;
-use super::select::undeclared;
+use super::{Effects, Privileges};
 use crate::ir::{Block, Expr, Op};
 use crate::programs::StoredCall;
 use crate::schema::TableName;
 use crate::session::Privilege;
-use std::sync::Arc;
 
-use sql_types::{Coercibility, Error, Function, Kind, Level, Result, Type};
-
-impl Binder<'_> {
-    /// Returns the variable that a name means. It hides any column, but a view sees none.
-    pub(super) fn local(&mut self, path: &[&str]) -> Result<Option<Expr>> {
-        Ok(self
-            .find_local(path)?
-            .map(|(at, ty)| Expr::new(Op::Local(at), Vec::new(), computed(ty))))
+/// Binds a call of the stored function `name`, if the user may execute it.
+pub(super) fn stored_call(
+    name: &TableName,
+    args: Vec<Expr>,
+    privileges: &mut Privileges,
+    effects: &mut Effects,
+    cx: &Context,
+) -> Result<Expr> {
+    let shown = format!("{}.{}", name.database, name.name);
+    let function = privileges.session("a stored function")?.stored_function(name);
+    privileges.check(Privilege::Execute, name)?;
+    let missing = || Error::new(1305, format!("FUNCTION {shown} does not exist"));
+    let function = function.ok_or_else(missing)?;
+    if function.parameters.len() != args.len() {
+        let (expected, got) = (function.parameters.len(), args.len());
+        let counts = format!("expected {expected}, got {got}");
+        let message = format!("Incorrect number of arguments for FUNCTION {shown}; {counts}");
+        return Err(Error::new(1318, message));
     }
-
-    /// Returns the number and the type of the variable that INTO or LIMIT names.
-    pub(crate) fn declared_local(&mut self, name: &str) -> Result<(usize, Type)> {
-        self.find_local(&[name])?.ok_or_else(|| undeclared(name))
+    if Function::exists(&name.name) {
+        cx.record(Level::Note, native_name(&name.name));
     }
-
-    pub(super) fn find_local(&mut self, path: &[&str]) -> Result<Option<(usize, Type)>> {
-        let session = self.privileges.session.as_deref_mut().filter(|_| !self.origin.in_view);
-        session.and_then(|it| it.programs()).map_or(Ok(None), |programs| programs.local(path))
+    let args = args.into_iter().zip(function.parameters).map(|(arg, (parameter, ty))| {
+        Expr::new(Op::Fit(parameter), vec![stored_form(arg, &ty)], ty)
+    });
+    let mut ty = computed(function.result);
+    if ty.is_string() {
+        ty.coercibility = Coercibility::Literal;
     }
-
-    /// Binds a call that has no database, and whose name no built-in function has.
-    pub(super) fn unknown_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
-        self.stored_call((None, name), args).map_err(|error| {
-            // It may be one of MySQL's functions that are missing here.
-            let built_in = Function::resolve(name, &[], self.cx).err().filter(|it| it.code == 1235);
-            built_in.filter(|_| matches!(error.code, 1046 | 1305 | 1370)).unwrap_or(error)
-        })
-    }
-
-    /// Binds a call of a stored function, which is in the default database unless one is given.
-    pub(super) fn stored_call(
-        &mut self,
-        (database, name): (Option<&str>, &str),
-        args: Vec<Expr>,
-    ) -> Result<Expr> {
-        self.privileges.session("a stored function")?;
-        if let (Some(edits), None) = (&mut self.edits, database) {
-            edits.bare_functions.insert(name.to_lowercase());
-        }
-        let database =
-            database.or(self.origin.database.as_deref()).ok_or_else(Error::no_database)?;
-        let name = TableName { database: database.to_owned(), name: name.to_owned() };
-        let shown = format!("{}.{}", name.database, name.name);
-        let function = self.privileges.session("a stored function")?.stored_function(&name);
-        self.privileges.check(Privilege::Execute, &name)?;
-        let missing = || Error::new(1305, format!("FUNCTION {shown} does not exist"));
-        let function = function.ok_or_else(missing)?;
-        if function.parameters.len() != args.len() {
-            let (expected, got) = (function.parameters.len(), args.len());
-            let counts = format!("expected {expected}, got {got}");
-            let message = format!("Incorrect number of arguments for FUNCTION {shown}; {counts}");
-            return Err(Error::new(1318, message));
-        }
-        if Function::exists(&name.name) {
-            self.cx.record(Level::Note, native_name(&name.name));
-        }
-        let args = args.into_iter().zip(function.parameters).map(|(arg, (parameter, ty))| {
-            Expr::new(Op::Fit(parameter), vec![stored_form(arg, &ty)], ty)
-        });
-        let mut ty = computed(function.result);
-        if ty.is_string() {
-            ty.coercibility = Coercibility::Literal;
-        }
-        let volatile = !function.is_deterministic;
-        self.bindings.volatile_count += usize::from(volatile);
-        self.bindings.volatile_stored_count += usize::from(volatile);
-        self.bindings.stored_count += 1;
-        self.bindings.usage.calls_functions = true;
-        let (invoker, authors) = (self.privileges.definer.clone(), self.privileges.authors.clone());
-        let call = StoredCall { program: function.program, invoker, authors };
-        Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
-    }
+    let volatile = !function.is_deterministic;
+    effects.counts.volatile_stored += usize::from(volatile);
+    effects.counts.stored += 1;
+    let (invoker, authors) = (privileges.definer.clone(), privileges.authors.clone());
+    let call = StoredCall { program: function.program, invoker, authors };
+    Ok(Expr::with_volatility(Op::Stored(Arc::new(call)), args.collect(), ty, volatile))
 }
 
 /// Only a column lends its date or time type to a constant that it is compared with.
-fn computed(ty: Type) -> Type {
+pub(super) fn computed(ty: Type) -> Type {
     if ty.is_temporal() { Type { coercibility: Coercibility::Numeric, ..ty } } else { ty }
 }
 

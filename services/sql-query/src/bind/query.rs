@@ -2,13 +2,15 @@
 
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
-use super::scope::{Clause, Field, Scope, names};
+use super::Binder;
+use super::convertible::{alternative, check_comparable};
+use super::scope::{Clause, Field, Scope};
 use super::select::Tail;
 use super::table::as_column;
-use super::{Binder, Bindings};
 use crate::ir::{
     Block, Branch, Expr, Item, Joined, Node, Operator, Rows, SetOperation, Slot, Source, SourceKind,
 };
+use crate::plan::Slots;
 use crate::plan::plan_block;
 use crate::syntax::rewrite::Edit;
 use crate::syntax::too_deep;
@@ -45,14 +47,15 @@ impl<'a> Binder<'a> {
             tail.order = if outer.order.is_empty() { tail.order } else { outer.order };
         }
         self.nested(|binder| {
-            let (known, volatile_before) = (binder.ctes.0.len(), binder.bindings.volatile_count);
+            let (known, before) = (binder.ctes.0.len(), binder.bindings.effects.counts);
             binder.ctes.declare(query.with.as_ref(), &binder.scopes)?;
             let (mut block, fields) = binder.body(&query.body, tail)?;
             binder.ctes.0.truncate(known);
-            let Bindings { volatile_count, assigns, writes, ref usage, .. } = *binder.bindings;
-            block.is_deterministic =
-                volatile_count == volatile_before && !usage.calls_functions && !assigns;
-            block.is_in_write = writes;
+            let effects = &binder.bindings.effects;
+            block.is_deterministic = effects.counts.volatile() == before.volatile()
+                && !effects.calls_functions()
+                && !effects.assigns;
+            block.is_in_write = binder.bindings.writes;
             Ok((block, fields))
         })
     }
@@ -73,7 +76,7 @@ impl<'a> Binder<'a> {
             }
             QueryBody::Nested(inner) => self.tracked(|binder| {
                 let rows = binder.planned(|binder| binder.query_with_fields(inner, locks))?;
-                Ok(binder.fill(rows))
+                Ok(Filled::of(rows, &mut binder.bindings.slots))
             })?,
             QueryBody::Set(operands) => {
                 let ((set, first, items), dependencies) =
@@ -87,7 +90,7 @@ impl<'a> Binder<'a> {
         self.all_columns_of(filled.into_source(String::new(), dependencies.outer, false), tail)
     }
 
-    fn all_columns_of(
+    pub(super) fn all_columns_of(
         &mut self,
         (source, fields): (Source, Vec<Field>),
         tail: Tail<'a>,
@@ -110,23 +113,6 @@ impl<'a> Binder<'a> {
         Ok(plan_block(block, !dependencies.outer.is_empty(), &mut self.bindings.slots))
     }
 
-    /// Stores the columns of a query in new slots.
-    pub(super) fn fill(&mut self, rows: Rows) -> Filled {
-        let slots = self.bindings.slots.allocate(rows.outputs.len());
-        let items = slots.clone().zip(rows.columns).map(|(slot, column)| Item {
-            expr: Expr::slot(slot, as_column(column.ty)),
-            name: column.name,
-            table_alias: String::new(),
-            origin: column.origin,
-        });
-        let items = items.collect();
-        Filled {
-            node: rows.node.project(slots.clone().zip(rows.outputs).collect()),
-            first: slots.start,
-            items,
-        }
-    }
-
     /// Also returns the first slot of the result, and its columns.
     fn set_operation(
         &mut self,
@@ -144,11 +130,11 @@ impl<'a> Binder<'a> {
         let exact = types.iter_mut().filter(|ty| is_exact(ty));
         exact.for_each(|ty| ty.coercibility = Coercibility::Implicit);
         let names = branches[0].block.items.iter().map(|item| item.name.clone());
-        let (first, items) = self.new_columns(names, types);
+        let (first, items) = new_columns(names, types, &mut self.bindings.slots);
         let keys: Vec<Expr> = items.iter().map(|item| item.expr.clone()).collect();
         if operands[1..].iter().any(|it| !it.all || it.operator != SetOperator::Union) {
-            self.record_keys("distinct", &keys);
-            self.check_comparable(&keys, &outputs)?;
+            self.typer().record_keys("distinct", &keys);
+            check_comparable(&keys, &outputs, &self.origin)?;
         }
         for (item, key) in branches.iter_mut().flat_map(|it| it.block.items.iter_mut().zip(&keys)) {
             // Among strings, a BIT value becomes its digits, except in TEXT and BLOB.
@@ -156,7 +142,7 @@ impl<'a> Binder<'a> {
             let number = Type::unsigned_bigint().with_nullable(output.ty.nullable);
             let has_digits = output.ty.kind == Kind::Bit && key.ty.is_string() && !key.ty.is_blob();
             let output = if has_digits { output.converted(&number) } else { output };
-            item.expr = self.alternative(output, &key.ty, 2)?.converted(&key.ty);
+            item.expr = alternative(output, &key.ty, 2, &self.origin)?.converted(&key.ty);
         }
         if levels(operands) > SET_LEVELS_MAX {
             return Err(too_deep("changes between set operators", SET_LEVELS_MAX));
@@ -174,7 +160,7 @@ impl<'a> Binder<'a> {
             // Its duplicates are removed before its columns are converted, so it becomes a table.
             let names = block.items.iter().map(|item| item.name.clone());
             let types = block.items.iter().map(|item| item.expr.ty.clone()).collect();
-            let (first, items) = self.new_columns(names, types);
+            let (first, items) = new_columns(names, types, &mut self.bindings.slots);
             (first..first + items.len()).for_each(|slot| self.bindings.slots.mark_used(slot));
             let kind = SourceKind::Derived(Box::new(block));
             let (source, _) =
@@ -182,16 +168,6 @@ impl<'a> Binder<'a> {
             block = Block { from: Joined::of(source), items, ..Block::default() };
         }
         Ok(Branch { block, is_correlated, operator: operand.operator, all: operand.all })
-    }
-
-    pub(super) fn new_columns(
-        &mut self,
-        names: impl Iterator<Item = String>,
-        types: Vec<Type>,
-    ) -> (Slot, Vec<Item>) {
-        let slots = self.bindings.slots.allocate(types.len());
-        let exprs = slots.clone().zip(types).map(|(slot, ty)| Expr::slot(slot, as_column(ty)));
-        (slots.start, exprs.zip(names).map(|(expr, name)| Item::computed(expr, name)).collect())
     }
 
     fn values(&mut self, values: &'a [Vec<ast::Expr>]) -> Result<Filled> {
@@ -212,7 +188,8 @@ impl<'a> Binder<'a> {
         for (value, ty) in rows.iter_mut().flat_map(|row| row.iter_mut().zip(&types)) {
             *value = value.clone().converted(ty);
         }
-        let (first, items) = self.new_columns((0..).map(|at| format!("column_{at}")), types);
+        let (first, items) =
+            new_columns((0..).map(|at| format!("column_{at}")), types, &mut self.bindings.slots);
         let count = rows.len() as f64;
         Ok(Filled { node: Node::new(Operator::Values { rows, first }, count), first, items })
     }
@@ -225,16 +202,34 @@ impl<'a> Binder<'a> {
     ) -> Result<(Block, Vec<Field>)> {
         self.scopes.enter(Scope::new(Clause::From));
         self.scope().locking.clauses = tail.locks;
-        self.note_bare_table(table);
-        let mut from = self.named_table(&names(table), None, &[])?;
+        let mut from = self.named_table(table, None, &[])?;
         self.lock(&mut from, tail.locks)?;
         let fields = self.wildcard(&[])?;
-        self.edit(table[0].span, |binder| Edit::Table(binder.scopes.full_names(&fields)));
+        if let Some(edits) = &mut self.edits {
+            edits.add(table[0].span, Edit::Table(self.scopes.full_names(&fields)));
+        }
         self.finish(Block { from, ..Block::default() }, false, tail)
     }
 }
 
 impl Filled {
+    /// Stores the columns of a query in new slots.
+    fn of(rows: Rows, slots: &mut Slots) -> Filled {
+        let slots = slots.allocate(rows.outputs.len());
+        let items = slots.clone().zip(rows.columns).map(|(slot, column)| Item {
+            expr: Expr::slot(slot, as_column(column.ty)),
+            name: column.name,
+            table_alias: String::new(),
+            origin: column.origin,
+        });
+        let items = items.collect();
+        Filled {
+            node: rows.node.project(slots.clone().zip(rows.outputs).collect()),
+            first: slots.start,
+            items,
+        }
+    }
+
     pub fn into_source(
         self,
         alias: String,
@@ -244,6 +239,17 @@ impl Filled {
         let kind = SourceKind::Planned { node: self.node, stable, keyed: Vec::new() };
         source_of(kind, (self.first, self.items), alias, outer)
     }
+}
+
+/// Returns the first of the slots that it allocates, and the columns.
+pub(super) fn new_columns(
+    names: impl Iterator<Item = String>,
+    types: Vec<Type>,
+    slots: &mut Slots,
+) -> (Slot, Vec<Item>) {
+    let slots = slots.allocate(types.len());
+    let exprs = slots.clone().zip(types).map(|(slot, ty)| Expr::slot(slot, as_column(ty)));
+    (slots.start, exprs.zip(names).map(|(expr, name)| Item::computed(expr, name)).collect())
 }
 
 /// Makes a table whose columns are `items`, in the slots from `first` on.

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use sql_types::{Context, Kind, Result, SqlMode, Type};
 
 use super::convertible::check_literals;
+use super::forms::FormCheck;
 use super::scope::{Clause, Scope};
 use super::table::table_fields;
-use super::{Binder, Bindings, BoundCall};
+use super::{Binder, Bindings, BoundCall, Text};
 use crate::indexed::{may_differ, outside_utc};
 use crate::ir::{Expr, Op, slots_of};
 use crate::schema::Table;
@@ -45,7 +46,7 @@ pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()
         return Ok(());
     }
     let table = Arc::new(table.clone());
-    match bind(sql, &table, cx, true, &mut Bindings::default()) {
+    match bind(sql, &table, cx, Text::NewDefinition, &mut Bindings::default()) {
         Ok(expr) => check_literals(&expr, None),
         Err(error) if row_expression(sql, &table, cx).is_ok() => Err(error),
         Err(_) => Ok(()),
@@ -64,32 +65,36 @@ pub fn may_use_zone(sql: &str, table: &Table) -> bool {
 }
 
 pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
-    bind(sql, table, cx, false, &mut Bindings::default())
+    bind(sql, table, cx, Text::Definition, &mut Bindings::default())
 }
 
 /// Returns the calls in an expression of a table's definition.
 pub fn expression_calls(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Vec<BoundCall>> {
-    let mut bindings = Bindings { seen: Some(Vec::new()), ..Bindings::default() };
-    bind(sql, table, cx, false, &mut bindings)?;
-    Ok(bindings.seen.unwrap_or_default())
+    let mut bindings = Bindings::default();
+    bindings.effects.log = Some(Vec::new());
+    bind(sql, table, cx, Text::Definition, &mut bindings)?;
+    Ok(bindings.effects.log.unwrap_or_default())
 }
 
 /// Names a part of such an expression that [`expression_calls`] does not describe, if it has one.
 pub fn unusual_form(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Option<&'static str>> {
     let (syntax, neutral) = (parse_expression(sql.as_bytes(), SqlMode::default())?, neutral(cx));
-    Ok(row_binder(table, &neutral, &mut Bindings::default()).check_form(&syntax).err())
+    let bindings = &mut Bindings::default();
+    let mut binder = row_binder(table, &neutral, bindings);
+    let type_of = |part| Some(binder.expression(part).ok()?.ty.clone());
+    Ok(FormCheck(type_of).check_form(&syntax).err())
 }
 
 fn bind(
     sql: &str,
     table: &Arc<Table>,
     cx: &Context,
-    is_new: bool,
+    text: Text,
     bindings: &mut Bindings,
 ) -> Result<Expr> {
     let (syntax, neutral) = (parse_expression(sql.as_bytes(), SqlMode::default())?, neutral(cx));
     let mut binder = row_binder(table, &neutral, bindings);
-    binder.origin.is_new = is_new;
+    binder.origin.text = text;
     binder.expression(&syntax)
 }
 

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use sql_types::{Error, Result};
 
-use super::Binder;
 use super::aggregate::Aggregates;
 use super::branches::as_kept;
 use super::from::duplicate_alias;
 use super::window::Windows;
-use crate::ir::{Expr, Item, Slot};
+use crate::ir::{Expr, Item, Joined, Slot, Source};
 use crate::plan::Slots;
 use crate::schema::same_name;
 use crate::syntax::rewrite::ColumnName;
@@ -180,7 +179,7 @@ impl Scope<'_> {
     }
 
     /// In ORDER BY, returns the position of another select item that has the name of `field`.
-    fn hidden_alias(&self, field: &Field) -> Option<usize> {
+    pub(super) fn hidden_alias(&self, field: &Field) -> Option<usize> {
         // The result of a set operation has no name, and gains no columns.
         if self.clause != Clause::Order || field.item.table_alias.is_empty() {
             return None;
@@ -199,6 +198,51 @@ impl Scope<'_> {
         }
         Ok(Some(at))
     }
+
+    /// Returns the columns by which NATURAL joins the fields from `start` with those from `middle`.
+    pub(super) fn common_names(&self, start: usize, middle: usize) -> Vec<String> {
+        let (left, right) = self.fields[start..].split_at(middle - start);
+        let shown = |field: &&Field| !field.shadowed && !field.invisible;
+        let names = left.iter().filter(shown).map(|field| field.item.name.clone());
+        let in_right = |name: &String| {
+            right.iter().filter(shown).any(|field| same_name(&field.item.name, name))
+        };
+        names.filter(in_right).collect()
+    }
+
+    pub(super) fn resolve(&self, path: &[&str], innermost: bool) -> Result<Option<Resolved>> {
+        let item = || match path {
+            [name] => Ok(self.item(name)?.map(Resolved::Item)),
+            _ => Ok(None),
+        };
+        let found = |field: &Field| Ok(Some(Resolved::Field(field.clone())));
+        if self.clause == Clause::Having && innermost && !self.aggregates.is_inside {
+            // HAVING sees only grouping keys and select items, and prefers the keys.
+            let field = self.field(path);
+            let same =
+                |expr: &Expr| matches!(field, Ok(Some(field)) if field.item.expr.is_same(expr));
+            if !self.group_keys.iter().any(same) {
+                if let Some(item) = item()? {
+                    return Ok(Some(item));
+                }
+                if !self.items.iter().any(|item| same(&item.expr)) {
+                    return field.map(|_| None);
+                }
+            }
+            return field?.map_or(Ok(None), found);
+        }
+        let sees_items = match self.clause {
+            Clause::Group | Clause::Having | Clause::Order => true,
+            Clause::Items => !innermost,
+            _ => false,
+        };
+        match self.field(path) {
+            Ok(Some(field)) => found(field),
+            Ok(None) if sees_items => item(),
+            Err(ambiguity) if sees_items => item()?.map(Some).ok_or(ambiguity),
+            other => other.map(|_| None),
+        }
+    }
 }
 
 pub(super) fn ambiguous(name: &str, clause: Clause) -> Error {
@@ -209,7 +253,7 @@ pub(crate) fn names(path: &[Ident]) -> Vec<&str> {
     path.iter().map(|part| part.value.as_str()).collect()
 }
 
-enum Resolved {
+pub(super) enum Resolved {
     Field(Field),
     Item(usize),
 }
@@ -254,6 +298,11 @@ impl<'a> Scopes<'a> {
         Ok(())
     }
 
+    /// The same for a table that is to be joined.
+    pub(super) fn add_table(&mut self, (source, fields): (Source, Vec<Field>)) -> Result<Joined> {
+        self.add_fields(fields).map(|()| Joined::of(source))
+    }
+
     /// Returns whether an index has this column of the innermost query.
     pub(super) fn has_index(&self, column: &Expr) -> bool {
         let scope = self.0.last();
@@ -278,95 +327,5 @@ impl<'a> Scopes<'a> {
         let is_shared = !database.is_empty()
             && fields.any(|other| other.item.table_alias == *table && other.database != *database);
         is_shared.then_some(database).into_iter().chain([table]).cloned().collect()
-    }
-}
-
-impl<'a> Binder<'a> {
-    pub fn scope(&mut self) -> &mut Scope<'a> {
-        self.scopes.current()
-    }
-
-    /// Resolves a column's name, from the innermost query outwards.
-    pub(super) fn column(&mut self, path: &[Ident]) -> Result<Item> {
-        let bare = if let [name] = path { Some(name.span) } else { None };
-        let path = names(path);
-        if let Some(local) = self.local(&path)? {
-            return Ok(Item::computed(local, path[path.len() - 1].to_owned()));
-        }
-        for depth in (0..self.scopes.0.len()).rev() {
-            let innermost = depth + 1 == self.scopes.0.len();
-            let scope = &self.scopes.0[depth];
-            sql_types::work::spend(10 * (scope.fields.len() + scope.items.len()))?;
-            let hidden =
-                |field: &Field| scope.hidden_alias(field).filter(|_| innermost && bare.is_some());
-            let mut item = match resolve(scope, &path, innermost)? {
-                None => continue,
-                Some(Resolved::Item(at)) => {
-                    self.scopes.0[depth].select_item(at, &mut self.bindings.slots)?
-                }
-                Some(Resolved::Field(field))
-                    if let Some(at) = hidden(&field).filter(|_| self.origin.prefers_aliases) =>
-                {
-                    if let (Some(edits), Some(token), Some(item)) =
-                        (&mut self.edits, bare, scope.item_spans.get(&at))
-                    {
-                        edits.add_hidden_alias(token, *item);
-                    }
-                    self.scopes.0[depth].select_item(at, &mut self.bindings.slots)?
-                }
-                Some(Resolved::Field(mut field)) => {
-                    if let Some(token) = bare {
-                        let hides_alias = hidden(&field).is_some();
-                        self.qualify(token, &field, hides_alias);
-                    }
-                    if !field.keeps_spelling {
-                        path[path.len() - 1].clone_into(&mut field.item.name);
-                    }
-                    field.item
-                }
-            };
-            self.scopes.0[depth].references += 1;
-            self.note(&item.expr);
-            self.privileges.check_read(&path, Some(&item.expr))?;
-            if !innermost {
-                item.origin = None;
-            }
-            return Ok(item);
-        }
-        self.privileges.check_read(&path, None)?;
-        Err(Error::unknown_column(&path.join("."), self.scope().clause.name()))
-    }
-}
-
-fn resolve(scope: &Scope, path: &[&str], innermost: bool) -> Result<Option<Resolved>> {
-    let item = || match path {
-        [name] => Ok(scope.item(name)?.map(Resolved::Item)),
-        _ => Ok(None),
-    };
-    let found = |field: &Field| Ok(Some(Resolved::Field(field.clone())));
-    if scope.clause == Clause::Having && innermost && !scope.aggregates.is_inside {
-        // HAVING sees only grouping keys and select items, and prefers the keys.
-        let field = scope.field(path);
-        let same = |expr: &Expr| matches!(field, Ok(Some(field)) if field.item.expr.is_same(expr));
-        if !scope.group_keys.iter().any(same) {
-            if let Some(item) = item()? {
-                return Ok(Some(item));
-            }
-            if !scope.items.iter().any(|item| same(&item.expr)) {
-                return field.map(|_| None);
-            }
-        }
-        return field?.map_or(Ok(None), found);
-    }
-    let sees_items = match scope.clause {
-        Clause::Group | Clause::Having | Clause::Order => true,
-        Clause::Items => !innermost,
-        _ => false,
-    };
-    match scope.field(path) {
-        Ok(Some(field)) => found(field),
-        Ok(None) if sees_items => item(),
-        Err(ambiguity) if sees_items => item()?.map(Some).ok_or(ambiguity),
-        other => other.map(|_| None),
     }
 }

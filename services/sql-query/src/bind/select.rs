@@ -1,16 +1,18 @@
 //! Binds one SELECT.
 
-use sql_types::{Error, Kind, Result, Type, Value};
+use sql_types::{Error, Result, Type, Value};
 
 use super::Binder;
 use super::branches::for_condition;
 use super::expression::column_path;
+use super::folding::{add_simplified, fold_operands};
+use super::grouping::complete_grouping;
 use super::scope::{Clause, Field, Scope, names};
 use crate::ir::{
     Block, Expr, Grouping, Item, Joined, Limit, Lock, OnConflict, Op, SortKey, SourceKind, Strength,
 };
 use crate::syntax::rewrite::Edit;
-use crate::syntax::tree::{self as ast, ItemName, Literal, OrderKey, SelectItem, Span, Waiting};
+use crate::syntax::tree::{self as ast, ItemName, Literal, OrderKey, SelectItem, Waiting};
 
 const COLUMNS_MAX: usize = 4096;
 
@@ -69,12 +71,13 @@ impl<'a> Binder<'a> {
         (block.items, block.windows) = (scope.items, scope.windows.groups);
         (block.early, block.late) = (scope.early, scope.late);
         let distinct = block.items.iter().filter(|_| block.distinct).map(|item| &item.expr);
-        self.record_keys("distinct", distinct.chain(&scope.group_keys));
+        self.typer().record_keys("distinct", distinct.chain(&scope.group_keys));
         if aggregated {
             let (keys, calls) = (scope.group_keys, scope.aggregates.calls);
-            block.grouping = Some(Grouping { keys, calls, rollup: None });
+            let rollup = rollup.then(|| self.bindings.slots.allocate(keys.len() + 1).start);
+            block.grouping = Some(Grouping { keys, calls, rollup });
         }
-        self.complete_grouping(&mut block, rollup, &scope.fields)?;
+        complete_grouping(&mut block, &scope.fields, &mut self.typer())?;
         Ok((block, scope.fields))
     }
 
@@ -86,42 +89,25 @@ impl<'a> Binder<'a> {
             let folds = self.bindings.slots.switches.simplify_conditions && !self.bindings.writes;
             for mut condition in conditions {
                 if folds {
-                    condition = super::folding::fold_operands(condition, self.cx);
+                    condition = fold_operands(condition, self.cx);
                 }
-                let condition = self.find_zero_dates(condition)?;
-                self.simplified(condition).split_into(&mut from.conditions);
+                let condition = self.typer().find_zero_dates(condition)?;
+                add_simplified(condition, &mut self.bindings.slots.known, &mut from.conditions);
             }
         }
         Ok(())
     }
 
-    /// In MySQL's WHERE, outside of OR, IS NULL finds the zero dates of a column that is NOT NULL.
-    fn find_zero_dates(&mut self, condition: Expr) -> Result<Expr> {
-        let test = match condition.as_call() {
-            Some(("not", [inner])) if let Some(("not", [test])) = inner.as_call() => test,
-            _ => &condition,
-        };
-        let Some(("isnull", [date])) = test.as_call() else { return Ok(condition) };
-        if !matches!(date.ty.kind, Kind::Date | Kind::DateTime) || date.as_slot().is_none() {
-            return Ok(condition);
-        }
-        // On the optional side of an outer join, such a column can also be NULL.
-        let is_date = |field: &&Field| field.item.expr.as_slot() == date.as_slot();
-        let origins = self.scopes.fields().filter(is_date).filter_map(|it| it.item.origin.as_ref());
-        let is_required = origins.into_iter().any(|(table, at)| !table.columns[*at].ty.nullable);
-        if date.ty.nullable && !is_required {
-            return Ok(condition);
-        }
-        let zero = Expr::constant(date.ty.zero(), date.ty.clone());
-        let is_zero = self.function("=", vec![date.clone(), zero])?;
-        let either = || Expr::logical(Op::Or, vec![test.clone(), is_zero.clone()]);
-        Ok(if date.ty.nullable { either() } else { is_zero })
-    }
-
     fn item(&mut self, item: &'a SelectItem) -> Result<()> {
         let (expr, name, span) = match item {
             SelectItem::Value(expr, name, span) => (expr, name, *span),
-            SelectItem::Star(table, star) => return self.star(&names(table), *star),
+            SelectItem::Star(table, star) => {
+                let fields = self.wildcard(&names(table))?;
+                if let Some(edits) = &mut self.edits {
+                    edits.add(*star, Edit::Star(self.scopes.full_names(&fields)));
+                }
+                return Ok(());
+            }
         };
         let mut item = match column_path(expr) {
             Some(path) => self.column(path)?,
@@ -142,12 +128,6 @@ impl<'a> Binder<'a> {
             self.scope().item_spans.insert(at, span);
         }
         self.scope().items.push(item);
-        Ok(())
-    }
-
-    fn star(&mut self, table: &[&str], star: Span) -> Result<()> {
-        let fields = self.wildcard(table)?;
-        self.edit(star, |binder| Edit::Star(binder.scopes.full_names(&fields)));
         Ok(())
     }
 
@@ -197,7 +177,7 @@ impl<'a> Binder<'a> {
                 Some(at) => self.scopes.current().select_item(at, &mut self.bindings.slots)?.expr,
                 None => self.expression(&key.expr)?,
             };
-            self.record("order", [&expr]);
+            self.typer().record("order", [&expr]);
             order.push(SortKey { expr, descending: key.descending });
         }
         Ok(order)
@@ -208,7 +188,9 @@ impl<'a> Binder<'a> {
             ast::Expr::Literal(Literal::Number(digits)) if let Ok(number) = digits.parse() => {
                 Ok(Expr::constant(Value::UInt(number), Type::unsigned_bigint()))
             }
-            ast::Expr::Literal(parameter @ Literal::Parameter(_)) => self.literal(parameter),
+            ast::Expr::Literal(parameter @ Literal::Parameter(_)) => {
+                self.typer().literal(parameter)
+            }
             _ if let Some([variable]) = column_path(expr) => {
                 let (at, ty) = self.declared_local(&variable.value)?;
                 Ok(Expr::new(Op::Local(at), Vec::new(), ty))
@@ -281,11 +263,6 @@ fn computed_name<'e>(expr: &'e ast::Expr, ty: &Type, typed: &'e str) -> &'e str 
         _ => None,
     };
     text.unwrap_or(if typed.eq_ignore_ascii_case("null") { "NULL" } else { typed }).trim_start()
-}
-
-/// Returns the error for a name in INTO or LIMIT that is no local variable.
-pub(super) fn undeclared(name: &str) -> Error {
-    Error::new(1327, format!("Undeclared variable: {name}"))
 }
 
 /// Returns the index that a number in ORDER BY or GROUP BY stands for.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
-use super::scope::Field;
+use super::scope::{Field, names};
 use super::{Binder, Dependencies};
 use crate::ir::{Block, Expr, Item, Joined, Slot, Source, SourceKind, Stored};
 use crate::layout::Layout;
@@ -47,17 +47,19 @@ impl Targets {
 impl<'a> Binder<'a> {
     pub fn named_table(
         &mut self,
-        path: &[&str],
+        path: &[ast::Ident],
         alias: Option<&str>,
         hints: &[IndexHint],
     ) -> Result<Joined> {
-        let alias = alias.or(path.last().copied()).unwrap_or_default();
-        if let [name] = path
-            && let Some(joined) = self.cte_reference(name, alias)?
-        {
-            return Ok(joined);
+        let alias = alias.or(path.last().map(|name| &*name.value)).unwrap_or_default();
+        if let [name] = path {
+            if let Some(joined) = self.cte_reference(&name.value, alias)? {
+                return Ok(joined);
+            } else if let Some(edits) = &mut self.edits {
+                edits.bare_tables.insert(name.span.start);
+            }
         }
-        let name = self.origin.table_name(path)?;
+        let name = self.origin.table_name(&names(path))?;
         let is_outermost = self.bindings.query_depth == 0;
         let is_locked = self.scope().locking.is_exclusive(alias);
         self.privileges.check_named(&name, is_outermost, is_locked)?;
@@ -65,7 +67,7 @@ impl<'a> Binder<'a> {
         let joined = match self.privileges.session("a subquery")?.relation(&name)? {
             None => return Err(Error::no_such_table(&name.database, &name.name)),
             // The invoker must not be able to replace a table of somebody else's view.
-            Some(Relation::Table(table)) if table.temporary && self.origin.in_view => {
+            Some(Relation::Table(table)) if table.temporary && self.origin.in_view() => {
                 let message = format!("View's SELECT refers to a temporary table '{}'", name.name);
                 return Err(Error::new(1352, message));
             }
@@ -85,7 +87,7 @@ impl<'a> Binder<'a> {
         };
         let named = (name, first..self.bindings.slots.count());
         self.scope().locking.checked.extend(is_locked.then(|| named.1.clone()));
-        if self.origin.in_view {
+        if self.origin.in_view() {
             self.bindings.in_views.push((named.clone(), self.privileges.definer.clone()));
         }
         self.privileges.note_named(named, is_outermost);

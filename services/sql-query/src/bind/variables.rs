@@ -1,38 +1,44 @@
-//! User variables.
+//! User variables and system variables.
 //!
-//! As in MySQL, a variable has the type that it had when the statement was planned, although the
+//! As in MySQL, a user variable has the type that it had when the statement was planned, though the
 //! statement may assign it a value of another type. Each operation reads the current value in the
 //! type in which it computes. So after `SET @s = 0`, the sum in `@s := @s + amount` keeps its
 //! cents, while a bare `@s` is an integer. A variable that was never set takes its type from the
 //! operands beside it, and is a binary string only as a column of a result.
 
-use sql_types::{Coercibility, Kind, Result, Type};
+use sql_types::{Coercibility, Collation, Context, Kind, Result, Type};
 
-use super::Binder;
 use super::coercion::text_arguments;
 use super::expression::without_labels;
+use super::{Effects, parameter_type};
+use crate::ir::CacheId;
 use crate::ir::{Expr, Op, is_changing_number};
+use crate::session::{Session, VariableScope};
 use crate::values::variable_type;
 
-impl Binder<'_> {
-    pub(super) fn user_variable(&mut self, name: &str) -> Result<Expr> {
+impl Effects {
+    pub(super) fn user_variable(
+        &mut self,
+        name: &str,
+        session: &dyn Session,
+        cx: &Context,
+    ) -> Expr {
         let name = name.to_lowercase();
-        let stored = self.privileges.session("a variable")?.user_variable(&name).map(|(_, ty)| ty);
-        let text = Type { collation: self.cx.collation, ..Type::new(Kind::MediumText) };
-        let ty = match (&stored, self.bindings.assigned.get(&name)) {
+        let stored = session.user_variable(&name).map(|(_, ty)| ty);
+        let text = Type { collation: cx.collation, ..Type::new(Kind::MediumText) };
+        let ty = match (&stored, self.assigned.get(&name)) {
             // MySQL creates the variable as a string, which also holds the fractions that follow.
             (None, Some(assigned)) if assigned.is_integer() => text,
             (Some(ty), _) | (None, Some(ty)) => variable_type(ty),
             (None, None) => Type { coercibility: Coercibility::Null, ..text },
         };
-        self.bindings.reads_variables = true;
-        let volatile = self.bindings.assigns;
-        self.bindings.volatile_count += usize::from(volatile);
-        Ok(Expr::with_volatility(Op::UserVariable(name), Vec::new(), ty, volatile))
+        self.reads_variables = true;
+        let volatile = self.assigns;
+        self.counts.volatile_built_in += usize::from(volatile);
+        Expr::with_volatility(Op::UserVariable(name), Vec::new(), ty, volatile)
     }
 
-    pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Result<Expr> {
-        self.privileges.session("a variable")?;
+    pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Expr {
         // The result has the type that the variable gets.
         let value = match &value.ty {
             ty if ty.is_temporal() || matches!(ty.kind, Kind::Float | Kind::Bit) => {
@@ -42,37 +48,62 @@ impl Binder<'_> {
             _ => without_labels(value),
         };
         let (name, ty) = (name.to_lowercase(), value.ty.clone());
-        self.bindings.assigned.insert(name.clone(), ty.clone());
-        self.bindings.volatile_count += 1;
-        Ok(Expr::new(Op::Assign(name), vec![value], ty))
+        self.assigned.insert(name.clone(), ty.clone());
+        self.counts.volatile_built_in += 1;
+        Expr::new(Op::Assign(name), vec![value], ty)
     }
 
-    /// Gives the variables that were never set the type of the first other operand that has one.
-    pub(super) fn infer_unset<'e>(&self, operands: impl IntoIterator<Item = &'e mut Expr>) {
-        let (unset, others): (Vec<_>, Vec<_>) = operands.into_iter().partition(|it| is_unset(it));
-        let ty = match others.iter().map(|it| &it.ty).find(|ty| ty.kind != Kind::Null) {
-            _ if unset.is_empty() => return,
-            Some(other) if other.is_numeric() => variable_type(other),
-            other => {
-                let string = other.filter(|ty| ty.is_string());
-                let collation = string.map_or(self.cx.collation, |ty| ty.collation);
-                let coercibility = Coercibility::Literal;
-                Type { collation, coercibility, ..Type::new(Kind::MediumText) }
+    pub(super) fn system_variable(
+        &mut self,
+        path: &[String],
+        session: &mut dyn Session,
+    ) -> Result<Expr> {
+        let path: Vec<String> = path.iter().map(|part| part.to_lowercase()).collect();
+        let (scope, name) = match &path[..] {
+            [scope, name] if scope == "global" => (VariableScope::Global, name.clone()),
+            [scope, name] if scope == "session" || scope == "local" => {
+                (VariableScope::Session, name.clone())
             }
+            _ => (VariableScope::Default, path.join(".")),
         };
-        unset.into_iter().for_each(|variable| *variable = variable.typed(&ty));
-    }
-
-    /// Does the same for the arguments of a call, most of which take such a variable as a string.
-    pub(super) fn infer_unset_arguments(&self, name: &str, args: &mut [Expr]) {
-        match name {
-            _ if !args.iter().any(is_unset) => {}
-            "charset" | "collation" | "coercibility" => {
-                args[0] = args[0].typed(&variable_type(&Type::null()));
-            }
-            "greatest" | "least" | "nullif" => self.infer_unset(args),
-            _ => self.infer_unset(args.iter_mut().filter(|it| it.ty.is_string())),
+        self.reads_variables = true;
+        let value = session.system_variable(scope, &name)?;
+        let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
+        if ty.is_string() {
+            ty.coercibility = Coercibility::System;
         }
+        if self.calls_functions() && scope != VariableScope::Global && !value.is_null() {
+            return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
+        }
+        Ok(Expr::constant(value, ty))
+    }
+}
+
+/// Gives the variables that were never set the type of the first other operand that has one.
+pub(super) fn infer_unset<'e>(operands: impl IntoIterator<Item = &'e mut Expr>, cx: &Context) {
+    let (unset, others): (Vec<_>, Vec<_>) = operands.into_iter().partition(|it| is_unset(it));
+    let ty = match others.iter().map(|it| &it.ty).find(|ty| ty.kind != Kind::Null) {
+        _ if unset.is_empty() => return,
+        Some(other) if other.is_numeric() => variable_type(other),
+        other => {
+            let string = other.filter(|ty| ty.is_string());
+            let collation = string.map_or(cx.collation, |ty| ty.collation);
+            let coercibility = Coercibility::Literal;
+            Type { collation, coercibility, ..Type::new(Kind::MediumText) }
+        }
+    };
+    unset.into_iter().for_each(|variable| *variable = variable.typed(&ty));
+}
+
+/// Does the same for the arguments of a call, most of which take such a variable as a string.
+pub(super) fn infer_unset_arguments(name: &str, args: &mut [Expr], cx: &Context) {
+    match name {
+        _ if !args.iter().any(is_unset) => {}
+        "charset" | "collation" | "coercibility" => {
+            args[0] = args[0].typed(&variable_type(&Type::null()));
+        }
+        "greatest" | "least" | "nullif" => infer_unset(args, cx),
+        _ => infer_unset(args.iter_mut().filter(|it| it.ty.is_string()), cx),
     }
 }
 

@@ -13,9 +13,9 @@
 
 use sql_types::{Charset, Collation, Context, Result, SqlMode, Type, Value};
 
-use super::scope::Field;
+use super::scope::{Field, Scopes};
 use super::table::rename;
-use super::{Binder, Bindings, Origin};
+use super::{Binder, Bindings, Origin, Text};
 use crate::ir::{Expr, Item, Joined, ViewCheck};
 use crate::schema::{Table, View, same_name};
 use crate::session::Session;
@@ -84,7 +84,8 @@ fn bind_alone(
     // ONLY_FULL_GROUP_BY is checked in the mode of each reader.
     (cx.mode, cx.collation) = (SqlMode(0), view.collation.unwrap_or_default());
     let mut binder = Binder::new(Some(session), &cx, &mut bindings);
-    (binder.edits, binder.origin.prefers_aliases) = (Some(Edits::default()), view.expanded);
+    (binder.origin.text, binder.origin.prefers_aliases) = (Text::Expansion, view.expanded);
+    binder.edits = Some(Edits::default());
     let block = with_stack(|| binder.query(query))?;
     Ok((block.items, binder.edits.unwrap_or_default()))
 }
@@ -128,6 +129,15 @@ fn outer_stars(body: &QueryBody) -> Vec<Span> {
     }
 }
 
+/// Returns whether a bare name that means `field` could come to mean something else.
+pub(super) fn needs_qualifier(field: &Field, hides_alias: bool, scopes: &Scopes) -> bool {
+    let is_other = |other: &Field| {
+        (&other.item.table_alias, &other.database) != (&field.item.table_alias, &field.database)
+    };
+    // The result of a set operation has no name.
+    !field.item.table_alias.is_empty() && (hides_alias || scopes.fields().any(is_other))
+}
+
 /// The columns of EXISTS do not matter, so its stars stay, and the view survives the loss of one.
 pub(super) fn keep_stars(edits: &mut Edits, exists: &ast::Query) {
     for star in outer_stars(&exists.body) {
@@ -139,7 +149,7 @@ impl Binder<'_> {
     pub(super) fn view(&mut self, view: &View, alias: &str) -> Result<Joined> {
         let query = parse_query(view.query.as_bytes(), SqlMode::default())?;
         // A `:=` within a string only keeps the planner from treating variables as constants.
-        self.bindings.assigns |= view.query.contains(":=");
+        self.bindings.effects.assigns |= view.query.contains(":=");
         // Earlier releases stored no collation, and used the reader's.
         let readers = Some(self.cx.collation).filter(|it| it.charset() == Charset::Utf8mb4);
         let collation = view.collation.or(readers).unwrap_or(Collation::DEFAULT);
@@ -147,8 +157,7 @@ impl Binder<'_> {
             let mut binder = Binder::new(None, outer.cx, outer.bindings);
             binder.privileges = outer.privileges.within(view);
             let (database, prefers_aliases) = (view.default_database.clone(), view.expanded);
-            binder.origin =
-                Origin { database, collation, in_view: true, is_new: false, prefers_aliases };
+            binder.origin = Origin { database, collation, text: Text::View, prefers_aliases };
             binder.query(&query)
         });
         let (mut block, mut dependencies) = bound.map_err(|error| view.failure(error))?;
@@ -174,27 +183,5 @@ impl Binder<'_> {
         let joined = self.derived(block, dependencies, alias, &view.name.database)?;
         self.scope().fields[known..].iter_mut().for_each(|field| field.keeps_spelling = true);
         Ok(joined)
-    }
-
-    /// While a view is expanded, notes a change of its text.
-    pub(super) fn edit(&mut self, token: Span, edit: impl FnOnce(&Self) -> Edit) {
-        if self.edits.is_some() {
-            let edit = edit(self);
-            self.edits.get_or_insert_default().add(token, edit);
-        }
-    }
-
-    /// Notes that the bare name `token` means `field`, if it could come to mean something else.
-    pub(super) fn qualify(&mut self, token: Span, field: &Field, hides_alias: bool) {
-        let is_other = |other: &Field| {
-            (&other.item.table_alias, &other.database) != (&field.item.table_alias, &field.database)
-        };
-        // The result of a set operation has no name.
-        if self.edits.is_some()
-            && !field.item.table_alias.is_empty()
-            && (hides_alias || self.scopes.fields().any(is_other))
-        {
-            self.edit(token, |binder| Edit::Qualify(binder.scopes.qualifiers(field)));
-        }
     }
 }

@@ -4,69 +4,69 @@
 //! in an index. Applications rely on both exceptions, because they pass large ids as strings. Here
 //! such a column is compared exactly with every string, whatever the plan.
 
-use sql_types::{Coercibility, Comparator, Kind, Result, Type};
+use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type};
 
-use super::Binder;
 use super::branches::deliver;
 use super::coercion::{Coercion, compares};
 use super::late::{is_column, is_late};
+use super::{Origin, Typer};
 use crate::ir::Expr;
 
 /// Every decimal number of this many digits has a double of its own.
 const DOUBLE_DIGITS: u32 = 15;
 
-impl Binder<'_> {
-    /// Prepares a comparison of the first operand with each of the others.
-    pub(super) fn exact_operands(&mut self, mut operands: Vec<Expr>) -> Result<Vec<Expr>> {
-        // The expressions of a table keep the rules by which their stored values were computed.
-        let ([first, others @ ..], true) = (&mut operands[..], self.privileges.has_session())
-        else {
-            return Ok(operands);
-        };
-        for other in others.iter_mut().filter(|other| needs_exact(first, other)) {
-            *other = self.function("as exact", vec![other.clone()])?;
-        }
-        if others.iter().all(|other| needs_exact(other, first)) {
-            *first = self.function("as exact", vec![first.clone()])?;
-        }
-        Ok(operands)
+/// Prepares a comparison of the first operand with each of the others.
+pub(super) fn exact_operands(mut operands: Vec<Expr>, typer: &mut Typer) -> Result<Vec<Expr>> {
+    let ([first, others @ ..], false) = (&mut operands[..], typer.origin.is_definition()) else {
+        return Ok(operands);
+    };
+    for other in others.iter_mut().filter(|other| needs_exact(first, other)) {
+        *other = typer.function("as exact", vec![other.clone()])?;
     }
+    if others.iter().all(|other| needs_exact(other, first)) {
+        *first = typer.function("as exact", vec![first.clone()])?;
+    }
+    Ok(operands)
+}
 
-    /// Lets a column be compared with a computed string as it is with a column of strings. The type
-    /// of such a string, as that of `j->>'$.a'`, can be the same as a literal's.
-    pub(super) fn inexact_operands(&self, name: &str, mut operands: Vec<Expr>) -> Vec<Expr> {
-        let ([first, others @ ..], true) = (&mut operands[..], compares(name)) else {
-            return operands;
-        };
-        // No integer is lost in a comparison with a constant below 1, but that constant might be.
-        let is_fraction = |text: &Expr| {
-            let number = text.as_constant().and_then(|it| it.to_f64(&self.cx.quiet()).ok());
-            number.is_some_and(|it| it != 0.0 && it.abs() < 1.0)
-        };
-        let needs_double = |number: &Expr, text: &Expr| {
-            text.ty.is_text()
-                && (number.ty.is_integer() || number.ty.kind == Kind::Decimal)
-                && is_exact(number, text)
-                && if text.is_fixed() {
-                    number.ty.is_integer() && is_fraction(text)
-                } else {
-                    !self.privileges.has_session() || !is_wide(number, false)
-                }
-        };
-        let double = |text: &Expr| {
-            let ty = Type::double().with_nullable(text.ty.nullable);
-            deliver(text.clone(), Coercion::Double).converted(&ty)
-        };
-        for other in others.iter_mut().filter(|other| needs_double(first, other)) {
-            *other = double(other);
-        }
-        // The first argument of NULLIF is also its result.
-        if name != "nullif" && !others.is_empty() && others.iter().all(|it| needs_double(it, first))
-        {
-            *first = double(first);
-        }
-        operands
+/// Lets a column be compared with a computed string as it is with a column of strings. The type
+/// of such a string, as that of `j->>'$.a'`, can be the same as a literal's.
+pub(super) fn inexact_operands(
+    name: &str,
+    mut operands: Vec<Expr>,
+    origin: &Origin,
+    cx: &Context,
+) -> Vec<Expr> {
+    let ([first, others @ ..], true) = (&mut operands[..], compares(name)) else {
+        return operands;
+    };
+    // No integer is lost in a comparison with a constant below 1, but that constant might be.
+    let is_fraction = |text: &Expr| {
+        let number = text.as_constant().and_then(|it| it.to_f64(&cx.quiet()).ok());
+        number.is_some_and(|it| it != 0.0 && it.abs() < 1.0)
+    };
+    let needs_double = |number: &Expr, text: &Expr| {
+        text.ty.is_text()
+            && (number.ty.is_integer() || number.ty.kind == Kind::Decimal)
+            && is_exact(number, text)
+            && if text.is_fixed() {
+                number.ty.is_integer() && is_fraction(text)
+            } else {
+                origin.is_definition() || !is_wide(number, false)
+            }
+    };
+    let double = |text: &Expr| {
+        let ty = Type::double().with_nullable(text.ty.nullable);
+        deliver(text.clone(), Coercion::Double).converted(&ty)
+    };
+    for other in others.iter_mut().filter(|other| needs_double(first, other)) {
+        *other = double(other);
     }
+    // The first argument of NULLIF is also its result.
+    if name != "nullif" && !others.is_empty() && others.iter().all(|it| needs_double(it, first)) {
+        *first = double(first);
+    }
+    operands
 }
 
 fn is_exact(number: &Expr, text: &Expr) -> bool {

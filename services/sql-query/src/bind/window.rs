@@ -4,6 +4,7 @@ use sql_types::{Aggregate, Comparator, Error, Kind, Result, Type};
 
 use super::Binder;
 use super::call::is_interval;
+use super::convertible::alternative;
 use super::scope::Clause;
 use crate::ir::{Edge, Expr, Op, Slot, SortKey, WindowCall, WindowCalls, WindowFunction, all_same};
 use crate::schema::same_name;
@@ -35,7 +36,7 @@ pub(crate) struct Windows<'a> {
     pub is_inside: bool,
 }
 
-impl Windows<'_> {
+impl<'a> Windows<'a> {
     pub fn has(&self, slot: Slot) -> bool {
         self.groups.iter().flat_map(|window| &window.calls).any(|call| call.slot == slot)
     }
@@ -57,53 +58,18 @@ impl Windows<'_> {
         }
         Ok(())
     }
-}
 
-impl<'a> Binder<'a> {
-    pub(super) fn window_call(&mut self, call: &'a ast::Call, over: &'a Over) -> Result<Expr> {
-        let (name, scope) = (&*call.name, self.scope());
-        if !matches!(scope.clause, Clause::Items | Clause::Order)
-            || scope.aggregates.is_inside
-            || scope.windows.is_inside
-        {
-            let message = format!("You cannot use the window function '{name}' in this context.'");
-            return Err(Error::new(3593, message));
-        }
-        scope.windows.is_inside = true;
-        let window = match over {
-            Over::Window(spec) => self.specification(spec, 0)?,
-            Over::Named(name) => self.named_window(name, 0)?,
-        };
-        let (function, args, ty) = self.window_function(call)?;
-        let partition = self.expressions(window.partition)?;
-        let mut order = Vec::new();
-        for key in window.order {
-            order.push(SortKey { expr: self.expression(&key.expr)?, descending: key.descending });
-        }
-        self.record_keys("order", partition.iter().chain(order.iter().map(|key| &key.expr)));
-        let (start, end) = self.frame(window.frame, &order)?;
-        let slot = self.bindings.slots.allocate_used();
-        let call = WindowCall { name: name.to_owned(), function, args, start, end, slot };
-        self.scope().windows.is_inside = false;
-        self.scope().windows.add(call, partition, order)?;
-        // As in MySQL, the value of a BIT column comes out of a window as a number.
-        let number = Type::unsigned_bigint().with_nullable(ty.nullable);
-        let result = Expr::slot(slot, ty);
-        Ok(if result.ty.kind == Kind::Bit { result.converted(&number) } else { result })
-    }
-
-    fn named_window(&mut self, name: &str, depth: usize) -> Result<Specification<'a>> {
-        let windows = self.scope().windows.named;
+    fn named_window(&self, name: &str, depth: usize) -> Result<Specification<'a>> {
         if depth > WINDOWS_MAX {
             return Err(Error::new(3580, "There is a circularity in the window dependency graph."));
         }
-        match windows.iter().find(|(known, _)| same_name(known, name)) {
+        match self.named.iter().find(|(known, _)| same_name(known, name)) {
             Some((_, spec)) => self.specification(spec, depth + 1),
             None => Err(Error::new(3579, format!("Window name '{name}' is not defined."))),
         }
     }
 
-    fn specification(&mut self, spec: &'a Window, depth: usize) -> Result<Specification<'a>> {
+    fn specification(&self, spec: &'a Window, depth: usize) -> Result<Specification<'a>> {
         let mut window = Specification { partition: &spec.partition, ..Specification::default() };
         if let Some(base) = &spec.base {
             window = self.named_window(base, depth)?;
@@ -131,6 +97,41 @@ impl<'a> Binder<'a> {
         window.frame = spec.frame.as_ref();
         Ok(window)
     }
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn window_call(&mut self, call: &'a ast::Call, over: &'a Over) -> Result<Expr> {
+        let (name, scope) = (&*call.name, self.scope());
+        if !matches!(scope.clause, Clause::Items | Clause::Order)
+            || scope.aggregates.is_inside
+            || scope.windows.is_inside
+        {
+            let message = format!("You cannot use the window function '{name}' in this context.'");
+            return Err(Error::new(3593, message));
+        }
+        scope.windows.is_inside = true;
+        let window = match over {
+            Over::Window(spec) => scope.windows.specification(spec, 0)?,
+            Over::Named(name) => scope.windows.named_window(name, 0)?,
+        };
+        let (function, args, ty) = self.window_function(call)?;
+        let partition = self.expressions(window.partition)?;
+        let mut order = Vec::new();
+        for key in window.order {
+            order.push(SortKey { expr: self.expression(&key.expr)?, descending: key.descending });
+        }
+        self.typer()
+            .record_keys("order", partition.iter().chain(order.iter().map(|key| &key.expr)));
+        let (start, end) = self.frame(window.frame, &order)?;
+        let slot = self.bindings.slots.allocate_used();
+        let call = WindowCall { name: name.to_owned(), function, args, start, end, slot };
+        self.scope().windows.is_inside = false;
+        self.scope().windows.add(call, partition, order)?;
+        // As in MySQL, the value of a BIT column comes out of a window as a number.
+        let number = Type::unsigned_bigint().with_nullable(ty.nullable);
+        let result = Expr::slot(slot, ty);
+        Ok(if result.ty.kind == Kind::Bit { result.converted(&number) } else { result })
+    }
 
     fn window_function(
         &mut self,
@@ -149,7 +150,7 @@ impl<'a> Binder<'a> {
             return Ok((WindowFunction::Aggregate(call.aggregate), call.args, ty));
         }
         let mut args = self.expressions(&call.args)?;
-        self.record(name, &args);
+        self.typer().record(name, &args);
         let is_count = |arg: &Expr| arg.is_fixed() && !arg.waits;
         let (count, fraction) = (Type::unsigned_bigint().not_null(), Type::double().not_null());
         let value = args.first().map_or_else(Type::null, |arg| arg.ty.clone().with_nullable(true));
@@ -169,7 +170,7 @@ impl<'a> Binder<'a> {
                 let nullable = args[0].ty.nullable || default.ty.nullable;
                 let ty = Type::unify(&[value, default.ty.clone()], name)?.with_nullable(nullable);
                 let result = |value| {
-                    let value = self.alternative(value, &ty, 2)?;
+                    let value = alternative(value, &ty, 2, &self.origin)?;
                     let is_padded = value.ty.is_fixed_float() && !value.chooses();
                     let value =
                         if is_padded { super::expression::shown(value, &ty) } else { value };
@@ -248,7 +249,8 @@ impl<'a> Binder<'a> {
                 if distance.ty.is_integer() {
                     distance = distance.converted(&Type::decimal(20, 0));
                 }
-                self.function(if subtracts { "-" } else { "+" }, vec![key.expr.clone(), distance])?
+                self.typer()
+                    .function(if subtracts { "-" } else { "+" }, vec![key.expr.clone(), distance])?
             }
             (true, false) => return Err(Error::new(3588, "A RANGE over times needs an INTERVAL")),
             (false, true) => return Err(Error::new(3589, "A RANGE over numbers needs a number")),

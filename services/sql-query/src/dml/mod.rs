@@ -15,7 +15,7 @@ use crate::bind::privileges::Named;
 use crate::bind::scope::{Clause, Field, Scope, names};
 use crate::bind::select::Tail;
 use crate::bind::table::{rename, table_fields};
-use crate::bind::{Binder, Bindings, returned_form};
+use crate::bind::{Binder, returned_form};
 use crate::ir::{
     Block, Expr, Item, Joined, Lock, OnConflict, Slot, SourceKind, Strength, ViewCheck, slots_of,
 };
@@ -47,7 +47,7 @@ pub(crate) fn bind_insert<'a>(binder: &mut Binder<'a>, insert: &'a Insert) -> Re
     needed.extend(insert.replace.then_some(Privilege::Delete));
     needed.extend((!insert.updates.is_empty()).then_some(Privilege::Update));
     needed.iter().try_for_each(|privilege| binder.privileges.check(*privilege, &name))?;
-    let from = binder.named_table(&path, None, &[])?;
+    let from = binder.named_table(&insert.table, None, &[])?;
     binder.select_partitions(&from, &path, &insert.partitions)?;
     binder.privileges.take_deferred();
     let not_insertable = || {
@@ -144,8 +144,8 @@ fn insert_rows<'a>(
             row.iter().zip(columns).map(|(value, &at)| binder.assigned(value, &target.table, at));
         bound.push(values.collect::<Result<Vec<_>>>()?);
     }
-    binder.bindings.usage.calls.extend(insert.bulk.iter().flat_map(|bulk| &bulk.calls));
-    if let (Some(bulk), Some(_)) = (&insert.bulk, &binder.bindings.seen) {
+    binder.bindings.effects.calls.extend(insert.bulk.iter().flat_map(|bulk| &bulk.calls));
+    if let (Some(bulk), Some(_)) = (&insert.bulk, &binder.bindings.effects.log) {
         for chunk in bulk.chunks() {
             bulk_rows(chunk, bulk.mode, &target.table, columns, binder.cx, binder.bindings)?;
         }
@@ -188,7 +188,7 @@ fn insert_select<'a>(
     let counted = query.body.counts_found_rows().then(|| block.limit.take());
     let mut rows = plan_block(block, false, &mut binder.bindings.slots);
     for (output, &at) in rows.outputs.iter_mut().zip(columns) {
-        binder.record_conversion("store", output, &target.table.columns[at].ty);
+        binder.typer().record_conversion("store", output, &target.table.columns[at].ty);
         *output = stored_form(output.clone(), &target.table.columns[at].ty);
     }
     Ok((NewRows::Query { rows: Box::new(rows), counted }, upsert))
@@ -307,14 +307,14 @@ pub(crate) fn bind_change<'a>(binder: &mut Binder<'a>, change: &'a Change) -> Re
     let (joins, has_limit) = (from.sources().len() > 1, limit.is_some());
     if joins && !deletes {
         let hazards = joined_update::hazards(&from, targets.iter().map(updated));
-        binder.bindings.usage.calls.extend(hazards);
+        binder.bindings.effects.calls.extend(hazards);
     }
     let facts = Facts {
         deletes,
         has_limit,
         ignores: change.ignore,
-        calls_functions: binder.bindings.usage.calls_functions,
-        reads_variables: binder.bindings.reads_variables,
+        calls_functions: binder.bindings.effects.calls_functions(),
+        reads_variables: binder.bindings.effects.reads_variables,
         joined: &joined_tables,
         slots: &binder.bindings.slots,
     };
@@ -335,8 +335,9 @@ pub(crate) fn bind_change<'a>(binder: &mut Binder<'a>, change: &'a Change) -> Re
     }
     let items = needed.into_iter().map(carrier).collect();
     let mut block = Block { from, order, limit, items, ..Block::default() };
-    let Bindings { assigns, ref usage, .. } = *binder.bindings;
-    if !usage.calls_functions && !assigns && !targets.iter().any(|it| it.may_interleave) {
+    let effects = &binder.bindings.effects;
+    if !effects.calls_functions() && !effects.assigns && !targets.iter().any(|it| it.may_interleave)
+    {
         // `sql_safe_updates` would refuse the scan of a small table.
         let keeps_keys = binder.privileges.session("a write")?.settings().safe_updates;
         choose_sides(&mut block, keeps_keys, &mut binder.bindings.slots);
@@ -422,7 +423,7 @@ fn new_writer(
     let mut writer =
         TableWriter::build(table, binder.privileges.session("a write")?, cx, changes_rows)?;
     writer.add_triggers(binder.privileges.session("a write")?);
-    writer.calls_functions = binder.bindings.usage.calls_functions;
+    writer.calls_functions = binder.bindings.effects.calls_functions();
     binder.bindings.usage.has_triggers |= writer.has_triggers();
     binder.bindings.usage.named.insert(target.table.id, true);
     let mut selections = binder.bindings.partitions.iter();

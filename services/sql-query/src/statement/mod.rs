@@ -3,7 +3,7 @@
 mod estimate;
 mod explain;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +78,9 @@ pub struct Plan {
     explain: Option<(Explain, Vec<ResultColumn>)>,
     slot_count: usize,
     usage: Usage,
+    /// The calls whose results the rows alone do not decide.
+    calls: BTreeSet<Call>,
+    calls_functions: bool,
     is_plain_query: bool,
     /// Whether it is a query of one table with FORCE INDEX.
     forces_index: bool,
@@ -203,11 +206,13 @@ impl Statement {
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
             slot_count: bindings.slots.count(),
             usage: bindings.usage,
+            calls_functions: bindings.effects.calls_functions(),
+            calls: bindings.effects.calls,
             is_plain_query: matches!(self.0.body, Body::Query(_)) && self.1.is_none(),
             forces_index: estimate::forces_index(&self.0.body),
             parameters: bindings.parameters,
             collation: cx.collation,
-            reusable: !bindings.reads_variables,
+            reusable: !bindings.effects.reads_variables,
             assumptions,
             time_limit: self.0.found.time_limit,
         })
@@ -216,9 +221,9 @@ impl Statement {
     /// Returns all calls in the statement and its views. It must have no parameters.
     pub fn calls(&self, session: &mut dyn Session, cx: &Context) -> Result<Vec<BoundCall>> {
         let mut bindings = Bindings::new(Vec::new(), self.0.found.assigns);
-        bindings.seen = Some(Vec::new());
+        bindings.effects.log = Some(Vec::new());
         with_stack(|| self.bind(session, cx, &mut bindings))?;
-        Ok(bindings.seen.unwrap_or_default())
+        Ok(bindings.effects.log.unwrap_or_default())
     }
 
     /// Returns whether every server would change the same rows. It must have been planned.
@@ -339,12 +344,12 @@ impl Plan {
 
     /// Returns whether the statement calls a stored function.
     pub fn calls_functions(&self) -> bool {
-        self.usage.calls_functions
+        self.calls_functions
     }
 
     /// Returns whether it calls one, or changes a table that has triggers.
     pub fn may_run_programs(&self) -> bool {
-        self.usage.calls_functions || self.usage.has_triggers
+        self.calls_functions || self.usage.has_triggers
     }
 
     /// Returns whether it is a SELECT that a client has written as such.
@@ -354,7 +359,7 @@ impl Plan {
 
     /// Returns whether the statement or one of its views has such a call.
     pub fn has_call(&self, call: Call) -> bool {
-        self.usage.calls.contains(&call)
+        self.calls.contains(&call)
     }
 
     /// Returns the writer of an INSERT or REPLACE, which obeys the view that the statement names,
