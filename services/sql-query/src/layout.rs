@@ -57,9 +57,14 @@ pub fn copy_ranges(table: TableId) -> (KeyRange, KeyRange) {
     (data, records)
 }
 
+/// Returns the smallest key that is greater than `key`.
+pub(crate) fn successor(key: &[u8]) -> Bytes {
+    [key, &[0]].concat().into()
+}
+
 /// Returns the keys from `first` to `last`, with both.
 pub(crate) fn spanning(first: &Bytes, last: &[u8]) -> KeyRange {
-    KeyRange { start: first.clone(), end: Some([last, &[0]].concat().into()) }
+    KeyRange { start: first.clone(), end: Some(successor(last)) }
 }
 
 /// Returns the table and the index that a key, or the start of a range, belongs to.

@@ -99,7 +99,7 @@ impl Value {
 
     /// The value as a date in the session's zone. `None` for NULL and for what is not a date.
     pub fn to_datetime(&self, cx: &Context) -> Result<Option<DateTime>> {
-        Ok(self.to_parsed_datetime(cx)?.map(|parsed| parsed.value))
+        self.to_datetime_under(cx.mode, cx)
     }
 
     /// The value as a time. `None` for NULL and for what is not a time.
@@ -116,21 +116,15 @@ impl Value {
         Ok(read.map(|(time, _)| time.clamped()))
     }
 
-    /// Like `to_datetime`, but also says whether there was a time of day.
-    pub(crate) fn to_parsed_datetime(&self, cx: &Context) -> Result<Option<Parsed>> {
-        self.to_datetime_under(cx.mode, cx)
-    }
-
     /// Like `to_datetime`, but the month or the day may be 0 in every `sql_mode`.
     pub(crate) fn to_partial_datetime(&self, cx: &Context) -> Result<Option<DateTime>> {
-        let mode = SqlMode(cx.mode.0 & !SqlMode::NO_ZERO_IN_DATE.0);
-        Ok(self.to_datetime_under(mode, cx)?.map(|parsed| parsed.value))
+        self.to_datetime_under(SqlMode(cx.mode.0 & !SqlMode::NO_ZERO_IN_DATE.0), cx)
     }
 
-    fn to_datetime_under(&self, mode: SqlMode, cx: &Context) -> Result<Option<Parsed>> {
+    fn to_datetime_under(&self, mode: SqlMode, cx: &Context) -> Result<Option<DateTime>> {
         let parsed = self.read_datetime(cx);
         if matches!(self, Value::Null | Value::Date(_) | Value::DateTime(_) | Value::Timestamp(_)) {
-            return Ok(parsed);
+            return Ok(parsed.map(|it| it.value));
         }
         let parsed = parsed.filter(|parsed| parsed.value.is_allowed(mode));
         match &parsed {
@@ -141,7 +135,7 @@ impl Value {
             }
             Some(_) => {}
         }
-        Ok(parsed)
+        Ok(parsed.map(|it| it.value))
     }
 
     /// Reads a date without warnings, and without asking whether `sql_mode` allows it.

@@ -6,14 +6,15 @@ use crate::{
 };
 use base::random::Random;
 use resources::memory::{self, Charge};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The default of MySQL's `max_error_count`.
 const WARNINGS_MAX: usize = 1024;
 
-/// The surroundings of one statement.
-#[derive(Debug)]
+/// The surroundings of one statement. Only its settings are serialized. The clock and the random
+/// numbers stay on their node.
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Context {
     /// `sql_mode`.
     pub mode: SqlMode,
@@ -22,6 +23,7 @@ pub struct Context {
     /// When the statement began, since the Unix epoch.
     pub now_micros: i64,
     /// Reads the time since the Unix epoch. Without it, time stands still at `now_micros`.
+    #[serde(skip)]
     pub clock: Option<fn() -> i64>,
     /// `collation_connection`.
     pub collation: Collation,
@@ -37,7 +39,9 @@ pub struct Context {
     /// How many digits a division adds to the scale.
     pub div_precision_increment: u8,
     /// `block_encryption_mode`. A function keeps the one under which it was resolved.
+    #[serde(skip)]
     pub block_mode: BlockMode,
+    #[serde(skip)]
     state: Mutex<State>,
 }
 
@@ -50,7 +54,7 @@ pub enum Server {
     MariaDb,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     warnings: Vec<Warning>,
     warning_count: usize,
@@ -76,13 +80,7 @@ impl Context {
             group_concat_max_len: 1024,
             div_precision_increment: 4,
             block_mode: BlockMode::default(),
-            state: Mutex::new(State {
-                warnings: Vec::new(),
-                warning_count: 0,
-                seed,
-                random: None,
-                documents: Vec::new(),
-            }),
+            state: Mutex::new(State { seed, ..State::default() }),
         }
     }
 
@@ -135,9 +133,14 @@ impl Context {
         Context { mode: self.mode, zone: self.zone.clone(), ..Context::new(self.now_micros, 0) }
     }
 
+    /// The same, except that a warning is an error.
+    pub fn quiet_and_strict(&self) -> Context {
+        Context { strict: true, ..self.quiet() }
+    }
+
     /// A context with all of the same settings, and warnings of its own.
     pub fn fork(&self) -> Context {
-        Context { zone: self.zone.clone(), state: Context::default().state, ..*self }
+        Context { zone: self.zone.clone(), state: Mutex::default(), ..*self }
     }
 
     /// Records the conditions of a fork, which has counted `count` of them and kept the first.
@@ -185,49 +188,6 @@ impl Context {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Only the settings are serialized. The clock and the random numbers stay on their node.
-impl Serialize for Context {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Context {
-            mode,
-            zone,
-            now_micros,
-            clock: _,
-            collation,
-            strict,
-            replicates,
-            max_allowed_packet,
-            group_concat_max_len,
-            div_precision_increment,
-            block_mode: _,
-            state: _,
-        } = self;
-        let limits = (max_allowed_packet, group_concat_max_len, div_precision_increment);
-        let checks = (strict, replicates);
-        (mode.0, zone.to_string(), now_micros, collation, checks, limits).serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for Context {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Context, D::Error> {
-        let (mode, zone, now_micros, collation, checks, limits) =
-            <(u64, String, _, _, _, _)>::deserialize(deserializer)?;
-        let (max_allowed_packet, group_concat_max_len, div_precision_increment) = limits;
-        let (strict, replicates) = checks;
-        Ok(Context {
-            mode: SqlMode(mode),
-            zone: TimeZone::parse(&zone).map_err(serde::de::Error::custom)?,
-            collation,
-            strict,
-            replicates,
-            max_allowed_packet,
-            group_concat_max_len,
-            div_precision_increment,
-            ..Context::new(now_micros, 0)
-        })
     }
 }
 

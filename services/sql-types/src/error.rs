@@ -128,6 +128,13 @@ impl Error {
         Error::new(1364, format!("Field '{column}' doesn't have a default value"))
     }
 
+    /// A built-in function has too many or too few arguments.
+    pub fn wrong_count(function: &str) -> Error {
+        let message =
+            format!("Incorrect parameter count in the call to native function '{function}'");
+        Error::new(1582, message)
+    }
+
     /// A function cannot work with its arguments.
     pub fn wrong_arguments(function: &str) -> Error {
         Error::new(1210, format!("Incorrect arguments to {function}"))

@@ -198,7 +198,12 @@ pub(crate) fn put_decimal(decimal: &Decimal, out: &mut Vec<u8>) {
         return put_small(small, out);
     }
     let (digits, scale) = decimal.digits();
-    put_digits(decimal.is_negative(), &digits, digits.len() as i32 - i32::from(scale), out);
+    put_digits(
+        decimal.is_negative(),
+        digits.as_bytes(),
+        digits.len() as i32 - i32::from(scale),
+        out,
+    );
 }
 
 /// The same key, without an allocation.
@@ -209,15 +214,11 @@ pub(crate) fn put_small(Small { mantissa, places }: Small, out: &mut Vec<u8>) {
         (buffer[start], rest) = (b'0' + (rest % 10) as u8, rest / 10);
     }
     let digits = &buffer[start..];
-    put_ascii_digits(mantissa < 0, digits, digits.len() as i32 - i32::from(places), out);
+    put_digits(mantissa < 0, digits, digits.len() as i32 - i32::from(places), out);
 }
 
 /// The number `0.digits * 10^exponent`: its sign, its exponent, and its digits in pairs.
-pub(crate) fn put_digits(negative: bool, digits: &str, exponent: i32, out: &mut Vec<u8>) {
-    put_ascii_digits(negative, digits.as_bytes(), exponent, out);
-}
-
-fn put_ascii_digits(negative: bool, mut digits: &[u8], exponent: i32, out: &mut Vec<u8>) {
+pub(crate) fn put_digits(negative: bool, mut digits: &[u8], exponent: i32, out: &mut Vec<u8>) {
     while let [before @ .., b'0'] = digits {
         digits = before;
     }

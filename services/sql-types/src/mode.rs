@@ -1,10 +1,11 @@
 //! The variable `sql_mode`.
 
 use crate::{Error, Result};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A set of modes. The bits are those of MySQL's binary log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SqlMode(pub u64);
 
 impl SqlMode {

@@ -56,28 +56,8 @@ pub fn encode_into<'a>(columns: impl IntoIterator<Item = (u32, &'a Value)>, out:
     }
 }
 
-/// Decodes the columns whose ids `wanted` maps to a slot of `out`. Other slots keep their values.
-pub fn decode(
-    bytes: &Bytes,
-    wanted: impl Fn(u32) -> Option<usize>,
-    out: &mut [Value],
-) -> Result<()> {
-    let mut reader = Reader::new(bytes);
-    if reader.byte() != Some(FORMAT) {
-        return Err(reader.damaged());
-    }
-    while reader.at < bytes.len() {
-        let id = reader.number().ok_or_else(|| reader.damaged())?;
-        match wanted(id as u32).and_then(|slot| out.get_mut(slot)) {
-            Some(slot) => *slot = reader.value().ok_or_else(|| reader.damaged())?,
-            None => reader.skip().ok_or_else(|| reader.damaged())?,
-        }
-    }
-    Ok(())
-}
-
-/// The same for a list of column ids with their slots, which is sorted by id. It stops when it has
-/// found all of them, and returns whether it has.
+/// Decodes the columns of a list, which has their ids in ascending order, each with a slot of
+/// `out`. Other slots keep their values. It stops when it has found all, and returns whether it has.
 pub fn decode_listed(bytes: &Bytes, wanted: &[(u32, usize)], out: &mut [Value]) -> Result<bool> {
     let mut reader = Reader::new(bytes);
     reader.listed(wanted, out).ok_or_else(|| reader.damaged())
@@ -359,7 +339,7 @@ impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
         let bytes = from_digits(String::deserialize(deserializer)?.as_bytes(), 4);
         let mut value = Value::Null;
-        decode(&bytes.unwrap_or_default(), |_| Some(0), std::slice::from_mut(&mut value))
+        decode_listed(&bytes.unwrap_or_default(), &[(0, 0)], std::slice::from_mut(&mut value))
             .map_err(serde::de::Error::custom)?;
         Ok(value)
     }

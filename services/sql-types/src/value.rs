@@ -146,17 +146,16 @@ impl Value {
 
     /// The form of the text protocol, for a value of type `ty`. `None` for NULL.
     pub fn display(&self, ty: &Type, cx: &Context) -> Option<Bytes> {
-        let scale = usize::from(ty.scale);
-        let fixed = ty.is_fixed_float();
-        let text = match self {
-            Value::Null => return None,
-            Value::Float(float) if fixed => number::fixed_text((*float).into(), scale),
-            Value::Double(double) if fixed => number::fixed_text(*double, scale),
-            _ if ty.zerofill => self.to_text(cx),
-            _ => return Some(self.to_bytes(cx)),
-        };
-        let width = if ty.zerofill { ty.characters() as usize } else { 0 };
-        Some(format!("{text:0>width$}").into())
+        match self {
+            Value::Null => None,
+            Value::Float(_) | Value::Double(_) if ty.is_fixed_float() => {
+                self.real_string(ty).map(Bytes::from)
+            }
+            _ if ty.zerofill => {
+                Some(format!("{:0>1$}", self.to_text(cx), ty.characters() as usize).into())
+            }
+            _ => Some(self.to_bytes(cx)),
+        }
     }
 
     /// The string that SQL makes of a value of type `ty`. Unlike the text protocol, it gives a FLOAT

@@ -80,7 +80,7 @@ fn number_part(text: Expr, coercion: Coercion) -> Expr {
 
 /// Whether converting a branch to this type can change what is read from it.
 fn may_differ(ty: &Type) -> bool {
-    ty.is_string() || matches!(ty.kind, Kind::Float | Kind::Double)
+    ty.is_string() || ty.is_real()
 }
 
 fn unconverted(branch: &Expr, coercion: Coercion) -> Expr {

@@ -76,7 +76,7 @@ impl<'a> Binder<'a> {
             }
             ("grouping", [_, ..]) => Err(Error::new(1111, "Invalid use of group function")),
             ("ifnull" | "any_value" | "adddate" | "subdate" | "uuid_short", _) => {
-                Err(wrong_count(name))
+                Err(Error::wrong_count(name))
             }
             _ if matches!(name, "if" | "coalesce" | "default" | "values" | "grouping")
                 || super::window::is_window_function(name) =>
@@ -238,8 +238,4 @@ pub(super) fn is_interval(expr: &ast::Expr) -> bool {
 
 pub(super) fn stray_interval() -> Error {
     Error::syntax("an INTERVAL must be added to a date or subtracted from one")
-}
-
-fn wrong_count(name: &str) -> Error {
-    Error::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
 }

@@ -77,11 +77,7 @@ fn chosen<'e>(expr: &'e Expr, known: &mut Known) -> Option<&'e Expr> {
 }
 
 fn with_args(expr: &Expr, change: impl FnMut(&Expr) -> Option<Expr>) -> Option<Expr> {
-    let changed = Vec::from_iter(expr.args.iter().map(change));
-    changed.iter().any(Option::is_some).then(|| {
-        let args = changed.into_iter().zip(&expr.args).map(|(new, old)| new.unwrap_or(old.clone()));
-        Expr::with_volatility(expr.op.clone(), args.collect(), expr.ty.clone(), expr.volatile)
-    })
+    expr.with_args(expr.args.iter().map(change).collect())
 }
 
 /// Folds the operands of a comparison. What warns or fails is left for the statement's run.
@@ -96,10 +92,9 @@ pub(super) fn fold_operands(condition: Expr, cx: &Context) -> Expr {
         let is_number_or_date = operand.ty.is_numeric() || operand.ty.has_date();
         let value = operand.computed(|call, _| is_folded(call) && !has_time(call), &quiet);
         let value = value.filter(|_| is_number_or_date && quiet.warning_count() == 0);
-        value.map_or_else(|| operand.clone(), |value| Expr::constant(value, operand.ty.clone()))
+        value.map(|value| Expr::constant(value, operand.ty.clone()))
     };
-    let args = condition.args.iter().map(fold).collect();
-    Expr::with_volatility(condition.op.clone(), args, condition.ty.clone(), condition.volatile)
+    with_args(&condition, fold).unwrap_or(condition)
 }
 
 fn is_folded(part: &Expr) -> bool {

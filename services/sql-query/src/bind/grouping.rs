@@ -27,7 +27,7 @@ pub(super) fn complete_grouping(
             }
         }
     }
-    if later_exprs(block).any(|expr| has_grouping(expr)) {
+    if later_exprs(block).any(|expr| expr.has_part(|it| matches!(it.op, Op::Grouping))) {
         return Err(Error::new(1111, "Invalid use of group function"));
     }
     Ok(())
@@ -59,10 +59,6 @@ fn prepare_rollup(block: &mut Block, typer: &mut Typer) -> Result<()> {
         *expr = expr.rewrite(&mut replace);
     }
     failure.map_or(Ok(()), Err)
-}
-
-fn has_grouping(expr: &Expr) -> bool {
-    matches!(expr.op, Op::Grouping) || expr.args.iter().any(has_grouping)
 }
 
 /// Returns the expressions that are evaluated after grouping.

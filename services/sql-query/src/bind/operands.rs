@@ -277,7 +277,7 @@ fn is_short_time(value: &Expr) -> bool {
 }
 
 fn reads_local(operand: &Expr) -> bool {
-    matches!(operand.op, Op::Local(_)) || operand.args.iter().any(reads_local)
+    operand.has_part(|it| matches!(it.op, Op::Local(_)))
 }
 
 /// FIELD compares numbers if any operand is one, and otherwise texts, even of dates and JSON.
@@ -310,7 +310,7 @@ pub(super) fn lenient_dates(name: &str, operands: Vec<Expr>) -> Vec<Expr> {
     let lenient = |operand: Expr| {
         if operand.ty.coercibility != Coercibility::Literal
             || !operand.ty.is_string()
-            || operand.is_fixed() && !operand.waits && !reads_clock(&operand)
+            || operand.is_fixed() && !operand.waits && !operand.is_nondeterministic()
             || has_parameter(&operand)
         {
             return operand;
@@ -330,11 +330,6 @@ fn has_parameter(operand: &Expr) -> bool {
         }
         _ => false,
     }
-}
-
-fn reads_clock(operand: &Expr) -> bool {
-    matches!(&operand.op, Op::Call(_, function) if !function.deterministic)
-        || operand.args.iter().any(reads_clock)
 }
 
 /// These are compared as dates in any case, and can be looked up in an index.

@@ -30,12 +30,8 @@ pub struct ExpressionInfo {
 /// Checks an expression for use in the definition of `table`. Subqueries, variables and aggregates
 /// are refused.
 pub fn describe_expression(sql: &str, table: &Table, cx: &Context) -> Result<ExpressionInfo> {
-    fn is_deterministic(expr: &Expr) -> bool {
-        !matches!(&expr.op, Op::Call(_, function) if !function.deterministic)
-            && expr.args.iter().all(is_deterministic)
-    }
     let expr = row_expression(sql, &Arc::new(table.clone()), cx)?;
-    let (ty, deterministic) = (expr.ty.clone(), !expr.waits && is_deterministic(&expr));
+    let (ty, deterministic) = (expr.ty.clone(), !expr.waits && !expr.is_nondeterministic());
     Ok(ExpressionInfo { ty, columns: slots_of([&expr]), deterministic })
 }
 
@@ -56,12 +52,10 @@ pub fn check_new_expression(sql: &str, table: &Table, cx: &Context) -> Result<()
 /// Returns whether an expression of a table's definition may depend on the session's time zone.
 pub fn may_use_zone(sql: &str, table: &Table) -> bool {
     // A TIME that is read as a date gets the session's current day.
-    fn has_time(expr: &Expr) -> bool {
-        expr.ty.kind == Kind::Time || expr.args.iter().any(has_time)
-    }
+    let has_time = |it: &Expr| it.ty.kind == Kind::Time;
     let cx = outside_utc();
     let expr = row_expression(sql, &Arc::new(table.clone()), &cx);
-    expr.map_or(true, |it| may_differ(&it, &cx) || has_time(&it))
+    expr.map_or(true, |it| may_differ(&it, &cx) || it.has_part(has_time))
 }
 
 pub(crate) fn row_expression(sql: &str, table: &Arc<Table>, cx: &Context) -> Result<Expr> {
@@ -99,7 +93,7 @@ fn bind(
 }
 
 /// What an expression means must not depend on the session that evaluates it.
-fn neutral(cx: &Context) -> Context {
+pub(crate) fn neutral(cx: &Context) -> Context {
     let mut neutral = Context::new(cx.now_micros, 0);
     neutral.zone = cx.zone.clone();
     neutral

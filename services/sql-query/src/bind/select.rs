@@ -84,8 +84,7 @@ impl<'a> Binder<'a> {
     pub fn condition(&mut self, condition: Option<&'a ast::Expr>, from: &mut Joined) -> Result<()> {
         self.scope().clause = Clause::Where;
         if let Some(condition) = condition {
-            let mut conditions = Vec::new();
-            for_condition(self.expression(condition)?).split_into(&mut conditions);
+            let conditions = for_condition(self.expression(condition)?).conjuncts();
             let folds = self.bindings.slots.switches.simplify_conditions && !self.bindings.writes;
             for mut condition in conditions {
                 if folds {

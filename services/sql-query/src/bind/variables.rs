@@ -131,9 +131,7 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
         }
         _ if name == "format" => Type::decimal(65, 0),
         _ if !result.boolean && name != "div" => return args,
-        _ if any(|ty| matches!(ty.kind, Kind::Float | Kind::Double) || ty.is_string()) => {
-            Type::double()
-        }
+        _ if any(|ty| ty.is_real() || ty.is_string()) => Type::double(),
         _ if any(|ty| ty.kind == Kind::Decimal) => Type::decimal(65, 0),
         _ => return args,
     };

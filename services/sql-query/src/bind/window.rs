@@ -6,7 +6,9 @@ use super::Binder;
 use super::call::is_interval;
 use super::convertible::alternative;
 use super::scope::Clause;
-use crate::ir::{Edge, Expr, Op, Slot, SortKey, WindowCall, WindowCalls, WindowFunction, all_same};
+use crate::ir::{
+    Edge, Expr, Op, Slot, SortKey, WindowCall, WindowCalls, WindowFunction, all_same, begins_with,
+};
 use crate::schema::same_name;
 use crate::syntax::too_deep;
 use crate::syntax::tree::{self as ast, Bound, Frame, FrameUnits, Over, Window};
@@ -42,12 +44,10 @@ impl<'a> Windows<'a> {
     }
 
     fn add(&mut self, call: WindowCall, partition: Vec<Expr>, order: Vec<SortKey>) -> Result<()> {
-        let same_key =
-            |(a, b): (&SortKey, &SortKey)| a.descending == b.descending && a.expr.is_same(&b.expr);
         let same = self.groups.iter_mut().find(|known| {
             all_same(&known.partition, &partition)
                 && known.order.len() == order.len()
-                && known.order.iter().zip(&order).all(same_key)
+                && begins_with(&known.order, &order)
         });
         match same {
             Some(known) => known.calls.push(call),

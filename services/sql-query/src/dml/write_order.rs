@@ -137,12 +137,9 @@ fn may_lead(from: &Joined, slot: Slot) -> bool {
 fn is_lookup(from: &Joined, first: Slot, condition: &Expr) -> bool {
     let Some(("=", [a, b])) = condition.as_call() else { return false };
     let (Some(a), Some(b)) = (a.as_slot(), b.as_slot()) else { return false };
-    from.sources().into_iter().filter(|it| it.slots.start != first).any(|source| {
-        let SourceKind::Stored(table) = &source.kind else { return false };
-        let usable = table.layout.indexes.iter().zip(&table.usable).filter(|(_, it)| **it);
-        let mut leading = usable.filter_map(|(index, _)| index.parts.first());
-        leading.any(|part| [a, b].contains(&(source.slots.start + part.column)))
-    })
+    let is_own =
+        |slot| from.sources().iter().any(|it| it.slots.start == first && it.slots.contains(&slot));
+    [a, b].into_iter().any(|slot| !is_own(slot) && from.leads_index(slot))
 }
 
 /// Whether the rows of another target keep those of `parent` from being deleted.

@@ -56,11 +56,7 @@ impl Run<'_> {
                 }
             }
         }
-        let rebuilt = changed.iter().any(Option::is_some).then(|| {
-            let pairs = changed.into_iter().zip(&expr.args);
-            let args = pairs.map(|(new, old)| new.unwrap_or_else(|| old.clone())).collect();
-            Expr::with_volatility(expr.op.clone(), args, expr.ty.clone(), expr.volatile)
-        });
+        let rebuilt = expr.with_args(changed);
         self.value_of(rebuilt.as_ref().unwrap_or(expr)).or(rebuilt)
     }
 

@@ -21,7 +21,7 @@ use super::ranges::{Span, optional_spans};
 use super::scan::{Found, KEYS_PER_REQUEST, RANGES_AT_ONCE};
 use crate::errors::store_error;
 use crate::ir::{Probe, Scan};
-use crate::layout::PRIMARY;
+use crate::layout::{PRIMARY, successor};
 use crate::plan::cost::{FETCH_COST, RANGE_COST};
 use crate::plan::scan_options::FIRST_TRY_ENTRIES;
 
@@ -80,7 +80,7 @@ impl Reader {
                 let index = span.index;
                 self.work += if span.point { 1 } else { RANGE_COST as usize };
                 if let Some((last, _)) = page.last().filter(|_| !is_finished) {
-                    span.range.start = [&last[..], &[0]].concat().into();
+                    span.range.start = successor(last);
                     span.point = false;
                     self.spans.push_front(span);
                 }

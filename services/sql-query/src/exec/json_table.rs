@@ -69,11 +69,7 @@ impl Expansion<'_> {
         run: &Run<'_>,
     ) -> Result<Value> {
         let JsonColumn { name, ty, .. } = column;
-        let convert = |value: Value| {
-            let mut strict = run.cx.quiet();
-            strict.strict = true;
-            store(value, ty, name, ordinal, &strict)
-        };
+        let convert = |value: Value| store(value, ty, name, ordinal, &run.cx.quiet_and_strict());
         let from_json = |json: Json| match json {
             _ if ty.kind == Kind::Json => Ok(Value::from(json)),
             Json::Null => Ok(Value::Null),

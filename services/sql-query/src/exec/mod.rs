@@ -28,6 +28,7 @@ mod outdated_offsets;
 mod pages;
 mod ranges;
 mod read_committed;
+pub(crate) mod reads;
 mod scan;
 mod sets;
 mod simple;

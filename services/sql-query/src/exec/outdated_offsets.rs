@@ -10,6 +10,7 @@ use super::Run;
 use super::ranges::Span;
 use super::scan::Found;
 use crate::errors::store_error;
+use crate::ir::Expr;
 use crate::ir::Scan;
 use crate::layout::PRIMARY;
 use crate::topics::NEXT_OFFSET;
@@ -61,8 +62,7 @@ async fn outdated(scan: &Scan, run: &mut Run<'_>) -> Result<Option<Error>> {
 
 /// Whether the row in the slots meets the conditions that do not read its offset.
 async fn key_matches(scan: &Scan, run: &mut Run<'_>) -> Result<bool> {
-    let mut conditions = Vec::new();
-    scan.filter.iter().for_each(|filter| filter.split_into(&mut conditions));
+    let mut conditions = scan.filter.as_ref().map_or_else(Vec::new, Expr::conjuncts);
     conditions.retain(|it| !it.reads(|slot| slot == scan.first + NEXT_OFFSET));
     for condition in &conditions {
         if !run.holds(condition).await? {

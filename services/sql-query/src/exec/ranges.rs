@@ -219,11 +219,9 @@ impl OwnGroups {
         for span in spans {
             let range = span.range.clone();
             let mut rows = run.transaction.scan(range, Direction::Forward, View::Newest);
-            loop {
-                let page = rows.next_page().await.map_err(store_error)?;
-                if page.is_empty() {
-                    break;
-                }
+            while let page = rows.next_page().await.map_err(store_error)?
+                && !page.is_empty()
+            {
                 for (key, data) in page {
                     run.pause().await?;
                     run.rows_examined += 1;

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use sql_store::{Direction, KeyRange, Transaction, View, Wait, Writers};
+use sql_store::{KeyRange, Transaction, View, Wait, Writers};
 use sql_types::{Error, Result};
 
 use super::Run;
@@ -22,7 +22,7 @@ use super::scan::{
 };
 use crate::errors::store_error;
 use crate::ir::{OnConflict, Scan};
-use crate::layout::PRIMARY;
+use crate::layout::{PRIMARY, spanning};
 
 /// MySQL's error for a lock that is taken, if the request does not wait.
 const WOULD_WAIT: u16 = 3572;
@@ -110,7 +110,7 @@ impl<'p> RangeWalk<'p> {
         ranges: &[KeyRange],
         transaction: &Transaction,
     ) -> Result<Writers> {
-        Writers::find(transaction, ranges, self.direction()).await.map_err(store_error)
+        Writers::find(transaction, ranges, self.scan.direction()).await.map_err(store_error)
     }
 
     /// Reads the ranges, as far as their first pages join up.
@@ -121,7 +121,7 @@ impl<'p> RangeWalk<'p> {
         transaction: &Transaction,
     ) -> Result<Page> {
         let most = if ranges.len() > 1 { SHORT_PAGE_ROWS } else { KEYS_PER_REQUEST };
-        let (page_rows, direction) = (self.page_rows.min(most), self.direction());
+        let (page_rows, direction) = (self.page_rows.min(most), self.scan.direction());
         let reads = ranges.iter().map(|range| async move {
             let scan = transaction.scan(range.clone(), direction, View::Newest);
             let mut scan = scan.expecting(page_rows);
@@ -268,10 +268,6 @@ impl<'p> RangeWalk<'p> {
     fn before(&self, range: &KeyRange) -> KeyRange {
         if self.scan.backward { above(range) } else { below(range) }
     }
-
-    fn direction(&self) -> Direction {
-        if self.scan.backward { Direction::Backward } else { Direction::Forward }
-    }
 }
 
 impl Page {
@@ -285,7 +281,7 @@ impl Page {
 }
 
 pub(super) fn only(key: &Bytes) -> KeyRange {
-    KeyRange { start: key.clone(), end: Some([&key[..], &[0]].concat().into()) }
+    spanning(key, key)
 }
 
 fn below(range: &KeyRange) -> KeyRange {

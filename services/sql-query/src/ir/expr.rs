@@ -359,7 +359,33 @@ impl Expr {
         if let Op::Call(name, _) = &self.op { Some((name, &self.args)) } else { None }
     }
 
-    /// Appends the conditions that are joined by AND.
+    /// Returns whether it or any of its parts outside of subqueries passes `test`.
+    pub fn has_part(&self, test: fn(&Expr) -> bool) -> bool {
+        test(self) || self.args.iter().any(|arg| arg.has_part(test))
+    }
+
+    /// Returns whether it calls a built-in function that is not deterministic, such as NOW.
+    pub fn is_nondeterministic(&self) -> bool {
+        self.has_part(|it| matches!(&it.op, Op::Call(_, function) if !function.deterministic))
+    }
+
+    /// Replaces the arguments for which `changed` has something, unless that is none of them.
+    pub fn with_args(&self, changed: Vec<Option<Expr>>) -> Option<Expr> {
+        changed.iter().any(Option::is_some).then(|| {
+            let pairs = changed.into_iter().zip(&self.args);
+            let args = pairs.map(|(new, old)| new.unwrap_or_else(|| old.clone())).collect();
+            Expr::with_volatility(self.op.clone(), args, self.ty.clone(), self.volatile)
+        })
+    }
+
+    /// Returns the conditions that are joined by AND.
+    pub fn conjuncts(&self) -> Vec<Expr> {
+        let mut conditions = Vec::new();
+        self.split_into(&mut conditions);
+        conditions
+    }
+
+    /// Appends them to a list.
     pub fn split_into(&self, conditions: &mut Vec<Expr>) {
         match self.op {
             Op::And => self.args.iter().for_each(|arg| arg.split_into(conditions)),

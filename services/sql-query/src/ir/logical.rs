@@ -185,6 +185,16 @@ impl Joined {
         kinds.all(|kind| matches!(kind, SourceKind::Stored(table) if table.statistics.is_some()))
     }
 
+    /// Returns whether a usable index of one of its tables begins with the column in `slot`.
+    pub fn leads_index(&self, slot: Slot) -> bool {
+        self.sources().into_iter().any(|source| {
+            let SourceKind::Stored(table) = &source.kind else { return false };
+            let usable = table.layout.indexes.iter().zip(&table.usable).filter(|(_, it)| **it);
+            let mut leading = usable.filter_map(|(index, _)| index.parts.first());
+            leading.any(|part| source.slots.start + part.column == slot)
+        })
+    }
+
     pub fn absorb(&mut self, other: Joined) {
         self.members.extend(other.members);
         self.conditions.extend(other.conditions);

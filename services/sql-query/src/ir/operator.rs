@@ -169,6 +169,13 @@ pub(crate) struct SortKey {
     pub descending: bool,
 }
 
+/// Returns whether rows that are sorted by `keys` are sorted by `prefix` too.
+pub(crate) fn begins_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
+    let is_same =
+        |(a, b): (&SortKey, &SortKey)| a.descending == b.descending && a.expr.is_same(&b.expr);
+    prefix.len() <= keys.len() && keys.iter().zip(prefix).all(is_same)
+}
+
 pub(crate) struct Sort {
     pub input: Node,
     pub keys: Vec<SortKey>,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_store::Direction;
 use sql_types::Comparator;
 
 use super::{Expr, Limit, Slot, Subquery};
@@ -36,6 +37,12 @@ pub(crate) struct Scan {
     pub cost: f64,
 }
 
+impl Scan {
+    pub fn direction(&self) -> Direction {
+        if self.backward { Direction::Backward } else { Direction::Forward }
+    }
+}
+
 /// A search in one index.
 #[derive(Clone)]
 pub(crate) struct Probe {
@@ -45,6 +52,13 @@ pub(crate) struct Probe {
     pub equal: Vec<Choice>,
     /// The limits of the part after them.
     pub bounds: Vec<Bound>,
+}
+
+impl Probe {
+    /// Returns how many parts of its index it restricts.
+    pub fn part_count(&self) -> usize {
+        self.equal.len() + usize::from(!self.bounds.is_empty())
+    }
 }
 
 /// The values that one part of an index may have.

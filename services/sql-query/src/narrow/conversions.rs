@@ -30,7 +30,7 @@ pub(super) fn store(term: &Term, column: &Column, cx: &Context) -> Checked<()> {
     }
     let Some(value) = &term.constant else { return Ok(()) };
     let value = sql_types::recode(value.clone(), &term.ty, to);
-    match sql_types::store(value, to, name, 1, &strict(cx)).or_else(unfit)? {
+    match sql_types::store(value, to, name, 1, &cx.quiet_and_strict()).or_else(unfit)? {
         // MySQL's parser does not always find the nearest double.
         Value::Json(json) => require(!has_double(&json), "how the source reads fractions in JSON"),
         Value::Timestamp(_) => date_of(term).map_or(Ok(()), |it| check_instant(it, false, cx)),
@@ -232,7 +232,13 @@ pub(super) fn plain_date(text: &str) -> Option<DateTime> {
     } else if forms[0].starts_with(text) {
         return Some(DateTime::default());
     }
-    match sql_types::store(text.into(), &Type::datetime(6), "", 1, &strict(&Context::default())) {
+    match sql_types::store(
+        text.into(),
+        &Type::datetime(6),
+        "",
+        1,
+        &Context::default().quiet_and_strict(),
+    ) {
         Ok(Value::DateTime(time)) => Some(time),
         _ => None,
     }
@@ -274,7 +280,7 @@ pub(super) fn is_exact(ty: &Type) -> bool {
 
 /// A FLOAT or DOUBLE without a fixed number of digits, to which servers round at different points.
 pub(super) fn is_real(ty: &Type) -> bool {
-    matches!(ty.kind, Kind::Float | Kind::Double) && !ty.is_fixed_float()
+    ty.is_real() && !ty.is_fixed_float()
 }
 
 pub(super) fn prints_alike(ty: &Type) -> bool {
@@ -291,13 +297,6 @@ fn is_plain_bytes(ty: &Type) -> bool {
 
 fn is_zoneless_date(ty: &Type) -> bool {
     matches!(ty.kind, Kind::Date | Kind::DateTime)
-}
-
-/// A context in which a warning is an error.
-pub(super) fn strict(cx: &Context) -> Context {
-    let mut strict = cx.quiet();
-    strict.strict = true;
-    strict
 }
 
 /// Servers store different substitutes for a value that does not fit.

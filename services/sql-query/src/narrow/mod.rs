@@ -21,6 +21,7 @@ mod terms;
 
 use sql_types::{Context, Error, Result, SqlMode, Type, Value};
 
+use crate::bind::row::neutral;
 use crate::schema::{Column, ColumnDefault, IndexId, Table};
 use crate::syntax::statement::{
     Action, Body, Change, Insert, InsertSource, parse_expression, parse_rows,
@@ -207,8 +208,7 @@ impl<'a> Inputs<'a> {
     /// The generated columns and the defaults that a write computes follow the same rules.
     fn definitions(self, table: &Table, takes_defaults: bool) -> Checked<()> {
         // Such an expression is bound without the session's mode and collation.
-        let mut neutral = Context::new(self.cx.now_micros, 0);
-        neutral.zone = self.cx.zone.clone();
+        let neutral = neutral(self.cx);
         let inputs = Inputs { cx: &neutral, ..self };
         for column in &table.columns {
             let (sql, row) = match (&column.generated, &column.default) {

@@ -254,7 +254,7 @@ impl Scope<'_> {
         let arguments = Vec::from_iter(arguments);
         let function = Function::resolve(name, &arguments, self.inputs.cx)?;
         let values: Option<Vec<Value>> = arguments.into_iter().map(|it| it.constant).collect();
-        let strict = conversions::strict(self.inputs.cx);
+        let strict = self.inputs.cx.quiet_and_strict();
         let constant = values.map(|values| function.call(&values, &strict)).transpose();
         let constant = constant.or_else(conversions::unfit)?;
         let origin = if is_signed_literal { Origin::Literal } else { Origin::Computed };

@@ -293,8 +293,7 @@ impl Request<'_> {
             return estimator.found(probe);
         }
         // It finds the rows that pass the conditions on its columns.
-        let parts = super::key_parts(&self.table.layout, probe.index);
-        let parts = parts.take(probe.equal.len() + usize::from(!probe.bounds.is_empty()));
+        let parts = super::key_parts(&self.table.layout, probe.index).take(probe.part_count());
         let searched: Vec<Slot> = parts.map(|part| self.own.start + part.column).collect();
         let is_other = |slot| self.own.contains(&slot) && !searched.contains(&slot);
         let own = self.conditions.iter().copied().filter(|it| !it.waits && !it.reads(is_other));

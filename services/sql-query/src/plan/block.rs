@@ -6,10 +6,10 @@ use super::derived::plan_derived;
 use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
 };
-use super::join::Goal;
+use super::order::Want;
 use crate::ir::{
     AggregateCall, Aggregation, Block, Expr, Grouping, Item, Limit, Node, Operator, Rows, Slot,
-    Sort, SortKey, Window, WindowCalls, slots_of,
+    Sort, SortKey, Window, WindowCalls, begins_with, slots_of,
 };
 
 /// Plans a query. `repeated` says that it will run once for each row of another.
@@ -36,8 +36,8 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
                 (is_set && early.is_empty() && late.is_empty()).then(|| Groups::of_values(values));
             let order = if windows.is_empty() { &order[..] } else { &[] };
             let direct = windows.is_empty() && having.is_none() && !distinct;
-            let goal = Goal { order, limit: limit.as_ref().filter(|_| direct), repeated };
-            let (node, ordered) = plan_groups(from, groups.flatten(), goal, slots);
+            let want = Want::new(order, limit.as_ref().filter(|_| direct), repeated, slots);
+            let (node, ordered) = plan_groups(from, groups.flatten(), want, slots);
             (node.project(early), ordered)
         }
         Some(grouping) => {
@@ -45,18 +45,18 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
             let is_bare = from_slots.is_empty() && early.is_empty();
             let extremes = extreme_orders(&grouping, slots).filter(|_| is_bare);
             let groups = Groups::of_grouping(&grouping).filter(|_| early.is_empty());
-            let goal = Goal { order: &keys, limit: None, repeated };
+            let want = Want::new(&keys, None, repeated, slots);
             let (node, sorted) = match extremes.as_deref() {
                 Some([key]) => plan_extreme(from, key, repeated, slots),
                 Some(all) if let Some(node) = plan_extremes(&from, all, repeated, slots) => {
                     (node, true)
                 }
-                _ => plan_groups(from, groups, goal, slots),
+                _ => plan_groups(from, groups, want, slots),
             };
             let saved = from_slots.into_iter().chain(early.iter().map(|(slot, _)| *slot)).collect();
             let node = node.project(early);
             let keeps_order = keys.is_empty()
-                || (sorted && grouping.rollup.is_none() && starts_with(&keys, &order));
+                || (sorted && grouping.rollup.is_none() && begins_with(&keys, &order));
             (aggregate(node, grouping, keys, saved, sorted), keeps_order)
         }
     };
@@ -112,14 +112,6 @@ fn group_order(grouping: &Grouping, order: &[SortKey]) -> Vec<SortKey> {
         SortKey { expr: expr.clone(), descending: wanted.is_some_and(|key| key.descending) }
     });
     keys.collect()
-}
-
-fn starts_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
-    prefix.len() <= keys.len()
-        && keys
-            .iter()
-            .zip(prefix)
-            .all(|(a, b)| a.descending == b.descending && a.expr.is_same(&b.expr))
 }
 
 pub(super) fn aggregate(

@@ -14,7 +14,8 @@ use sql_types::{Comparator, Kind};
 use super::Slots;
 use super::block::aggregate;
 use super::correlation::Correlation;
-use super::join::{Goal, plan_joins};
+use super::join::plan_joins;
+use super::order::Want;
 use super::steps::BUILD_COST;
 use crate::ir::{
     AggregateCall, Block, CacheId, Decorrelated, Expr, Grouping, JoinKey, Lookup, Node, Operator,
@@ -74,7 +75,7 @@ impl Candidate {
         let order =
             keys.iter().map(|key| SortKey { expr: key.clone(), descending: false }).collect();
         let (read, saved) = (slots_of(&keys), calls.iter().map(|call| call.slot).collect());
-        let rows = plan_joins(alone, Goal::default(), slots).0;
+        let rows = plan_joins(alone, Want::ALL, slots).0;
         let input = aggregate(rows, Grouping { keys, calls, rollup: None }, order, read, false);
         let keys = links.into_iter().map(|link| {
             let comparator = Comparator::new(&link.key.ty, &link.value.ty).ok()?;

@@ -5,7 +5,8 @@
 use super::access::Request;
 use super::copy::copy;
 use super::cost::REQUEST_COST;
-use super::join::{Goal, plan_joins};
+use super::join::plan_joins;
+use super::order::Want;
 use super::scan_options::is_plain_read;
 use super::{Slots, key_parts};
 use crate::ir::{
@@ -45,8 +46,8 @@ pub(super) fn plan_extreme(
         from.conditions.push(present.clone());
     }
     let first = Limit::one();
-    let goal = Goal { order: std::slice::from_ref(key), limit: Some(&first), repeated };
-    match plan_joins(from, goal, slots) {
+    let want = Want::new(std::slice::from_ref(key), Some(&first), repeated, slots);
+    match plan_joins(from, want, slots) {
         (node, true) => {
             (node.filter(vec![present]).wrap(|input| Operator::Limit { input, limit: first }), true)
         }
@@ -182,11 +183,11 @@ impl Groups {
 pub(super) fn plan_groups(
     mut from: Joined,
     groups: Option<Groups>,
-    goal: Goal,
+    want: Want,
     slots: &mut Slots,
 ) -> (Node, bool) {
     let steered = groups.and_then(|groups| groups.steer(&mut from, slots));
-    let (mut node, ordered) = plan_joins(from, goal, slots);
+    let (mut node, ordered) = plan_joins(from, want, slots);
     if let Some(((index, loose), scan)) = steered.zip(lone_scan(&mut node))
         && !scan.probes.is_empty()
         && scan.probes.iter().all(|probe| probe.index == index)

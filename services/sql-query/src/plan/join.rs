@@ -14,27 +14,15 @@ use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
 use super::{Slots, initializers, topic};
 use crate::ir::{
     CacheId, Expr, JoinKey, Joined, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan,
-    Slot, SortKey, Source, SourceKind, Stored, Strength,
+    Slot, Source, SourceKind, Stored, Strength,
 };
 use crate::layout::{Decoder, PRIMARY};
 use crate::schema::TableKind;
 use crate::stack::with_stack;
 
-/// What the query would like of its joins.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Goal<'a> {
-    /// The order that saves a sort.
-    pub order: &'a [SortKey],
-    /// The limit that applies if that order is kept.
-    pub limit: Option<&'a Limit>,
-    /// Whether the operators are opened many times, as in a correlated subquery.
-    pub repeated: bool,
-}
-
-/// Plans the joins. Also returns whether the rows come in the order of the goal.
-pub(super) fn plan_joins(mut joined: Joined, goal: Goal, slots: &mut Slots) -> (Node, bool) {
+/// Plans the joins. Also returns whether the rows come in the wanted order.
+pub(super) fn plan_joins(mut joined: Joined, want: Want, slots: &mut Slots) -> (Node, bool) {
     let first = initializers::take(&mut joined, slots);
-    let want = Want::new(goal.order, goal.limit, goal.repeated, slots);
     let (node, ordered) = Graph::new(joined, 0, slots).build(want, slots);
     (initializers::put_before(first, node), ordered)
 }

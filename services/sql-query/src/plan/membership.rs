@@ -12,7 +12,7 @@ use super::copy::copy;
 use super::graph::Graph;
 use super::order::Want;
 use super::plain::{are_alike, call, unwidened};
-use super::semi::{self, exists, leads_index};
+use super::semi::{self, exists};
 use crate::ir::{Block, Expr, Joinable, Joined, Member, Membership, Op, Slot, SourceKind};
 use crate::syntax::tree::SetOperator;
 
@@ -27,7 +27,7 @@ impl Membership {
     pub fn of(block: &Block, ty: &Type, outer: &[Slot], slots: &mut Slots) -> Option<Membership> {
         let branches = branches(block)?;
         let is_indexed = |(from, item): &(Joined, Expr)| {
-            are_alike(ty, &item.ty) && item.as_slot().is_some_and(|slot| leads_index(from, slot))
+            are_alike(ty, &item.ty) && item.as_slot().is_some_and(|slot| from.leads_index(slot))
         };
         if !slots.switches.semijoin || !branches.iter().all(is_indexed) {
             return None;

@@ -159,8 +159,7 @@ pub(super) fn searches_more(layout: &Layout, one: &Probe, other: &Probe) -> bool
 
 /// Returns the columns that a probe restricts.
 fn searched(layout: &Layout, probe: &Probe) -> impl Iterator<Item = usize> {
-    let count = probe.equal.len() + usize::from(!probe.bounds.is_empty());
-    key_parts(layout, probe.index).take(count).map(|part| part.column)
+    key_parts(layout, probe.index).take(probe.part_count()).map(|part| part.column)
 }
 
 /// Returns whether a condition only compares a column that the route searches anyway.

@@ -234,7 +234,7 @@ pub(super) fn without_nulls(
     let mut conditions = Vec::new();
     if item.ty.nullable {
         // Without an index, one pass that collects the values is cheaper than two.
-        let mut nulls = leads_index(from, item.as_slot()?).then(|| copy(from))??;
+        let mut nulls = from.leads_index(item.as_slot()?).then(|| copy(from))??;
         nulls.conditions.push(call("isnull", vec![item.clone()])?);
         conditions.push(call("not", vec![exists(nulls, outer.to_vec(), depth, slots)])?);
     }
@@ -254,13 +254,4 @@ pub(super) fn exists(mut inner: Joined, outer: Vec<Slot>, depth: usize, slots: &
     let node = Graph::new(inner, depth, slots).build(want, slots).0;
     let subquery = Subquery::derived(node, Vec::new(), outer);
     Expr::new(Op::Exists(Arc::new(subquery)), Vec::new(), Type::boolean().not_null())
-}
-
-pub(super) fn leads_index(from: &Joined, slot: Slot) -> bool {
-    from.sources().into_iter().any(|source| {
-        let SourceKind::Stored(table) = &source.kind else { return false };
-        let usable = table.layout.indexes.iter().zip(&table.usable).filter(|(_, usable)| **usable);
-        let mut leading = usable.filter_map(|(index, _)| index.parts.first());
-        leading.any(|part| source.slots.start + part.column == slot)
-    })
 }

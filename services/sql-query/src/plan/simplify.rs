@@ -73,8 +73,7 @@ pub(super) fn filter_before_grouping(block: &mut Block, slots: &Slots) {
         Some(it) => it.rollup.is_none() && it.keys.iter().any(|key| key.as_slot() == Some(slot)),
         None => true,
     };
-    let mut conditions = Vec::new();
-    having.split_into(&mut conditions);
+    let mut conditions = having.conjuncts();
     conditions
         .retain(|it| only_tests(it) && !it.reads(|slot| !is_key(slot) || !block.from.owns(slot)));
     block.from.conditions.extend(conditions);
@@ -106,8 +105,7 @@ fn derive_from_or(or: &Expr, joined: &mut Joined) {
     }
     let mut operands: Vec<Vec<Expr>> = Vec::new();
     for operand in &or.args {
-        let mut parts = Vec::new();
-        operand.split_into(&mut parts);
+        let mut parts = operand.conjuncts();
         parts.retain(|part| only_tests(part) || equal_columns(part).is_some());
         operands.push(parts);
     }

@@ -279,7 +279,7 @@ fn key_lengths(scan: &Scan, probes: &[Probe]) -> String {
     let mut lengths = BTreeMap::new();
     for probe in probes {
         let index = &scan.layout.indexes[probe.index];
-        let used = match probe.equal.len() + usize::from(!probe.bounds.is_empty()) {
+        let used = match probe.part_count() {
             0 => index.parts.len(),
             count => count,
         };

@@ -18,6 +18,8 @@ use sql_types::Result;
 
 use crate::errors::store_error;
 use crate::exec::Run;
+use crate::exec::reads::{Entries, take};
+use crate::layout::successor;
 use crate::schema::distribution::leading;
 
 const FANOUT: u128 = 4;
@@ -55,7 +57,7 @@ impl Effort {
 /// Consecutive rows, each of which stands for `weight` rows of the table.
 pub(crate) struct Block {
     pub weight: f64,
-    pub rows: Vec<(Bytes, Bytes)>,
+    pub rows: Entries,
 }
 
 /// Some rows of a table.
@@ -67,7 +69,7 @@ pub(crate) struct Sample {
     /// Their estimated size.
     pub bytes: f64,
     /// The first row and the last, which tend to hold the extremes of ids and times.
-    pub ends: Vec<(Bytes, Bytes)>,
+    pub ends: Entries,
     charge: Charge,
     random: u64,
 }
@@ -134,9 +136,9 @@ impl Sampler {
         }
         let row_bytes = (self.sample.bytes / self.sample.rows) as usize;
         self.page_rows = (PAGE_BYTES / row_bytes.max(1)).clamp(2, PAGE_ROWS_MAX);
-        let rest = KeyRange { start: after(&last), end: keys.end };
+        let rest = KeyRange { start: successor(&last), end: keys.end };
         let Some(row) = last_row(rest.clone(), run).await? else { return Ok(None) };
-        let (start, end) = (rest.start, after(&row.0));
+        let (start, end) = (rest.start, successor(&row.0));
         self.sample.ends.push(row);
         Ok(Some(Unread { start, end, weight: 1.0, guess: 1.0, is_loose: false }))
     }
@@ -151,7 +153,7 @@ impl Sampler {
         if range.is_loose {
             let keys = KeyRange { start: range.start.clone(), end: Some(range.end) };
             let Some((last, _)) = last_row(keys, run).await? else { return Ok(()) };
-            range.end = after(&last);
+            range.end = successor(&last);
         }
         let (first, mut has_gap) = (next.len(), false);
         for borders in borders(&range.start, &range.end).windows(2) {
@@ -176,18 +178,12 @@ impl Sampler {
         start: &Bytes,
         end: &Bytes,
         run: &mut Run<'_>,
-    ) -> Result<Vec<(Bytes, Bytes)>> {
+    ) -> Result<Entries> {
         run.session.check_cancelled()?;
         self.pages += 1;
         let keys = KeyRange { start: start.clone(), end: Some(end.clone()) };
         let scan = run.transaction.scan(keys, Direction::Forward, View::Snapshot);
-        let (mut scan, mut rows) = (scan.expecting(self.page_rows + 1), Vec::new());
-        while rows.len() <= self.page_rows
-            && let Some(row) = scan.next().await.map_err(store_error)?
-        {
-            rows.push(row);
-        }
-        Ok(rows)
+        take(&mut scan.expecting(self.page_rows + 1), self.page_rows + 1).await
     }
 }
 
@@ -261,10 +257,6 @@ impl Block {
 async fn last_row(keys: KeyRange, run: &mut Run<'_>) -> Result<Option<(Bytes, Bytes)>> {
     let mut scan = run.transaction.scan(keys, Direction::Backward, View::Snapshot).expecting(1);
     scan.next().await.map_err(store_error)
-}
-
-fn after(key: &[u8]) -> Bytes {
-    [key, &[0]].concat().into()
 }
 
 fn common_length(a: &[u8], b: &[u8]) -> usize {

@@ -263,7 +263,7 @@ impl<'p> Pass<'p> {
             plan,
             target,
             editor,
-            ids: Ids::new(target.writer.own().table()),
+            ids: Ids::new(target.writer.table()),
             reloads: follows_another || target.writer.cascades_back() || plan.runs_programs(target),
             number: 0,
             changed: 0,

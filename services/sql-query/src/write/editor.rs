@@ -17,6 +17,7 @@ use super::values::forgive;
 use super::{BATCH_ROWS, OWN, StoredRow, TableWriter, Target, foreign, postings};
 use crate::errors::store_error;
 use crate::exec::Run;
+use crate::exec::reads::newest;
 use crate::layout::{
     CHANGE_LOG, Entry, PRIMARY, index_range, locate, moved_key, spanning, table_range,
 };
@@ -75,6 +76,15 @@ pub(super) struct Change<'c> {
 }
 
 impl<'c> Change<'c> {
+    pub fn insert(new: &'c Image) -> Change<'c> {
+        Change { old: None, new: Some(new) }
+    }
+
+    /// Returns the values of the old row and of the new.
+    pub fn values(self) -> [Option<&'c [Value]>; 2] {
+        [self.old, self.new].map(|it| Some(&it?.row.values[..]))
+    }
+
     /// Returns each secondary index whose entry changes, with the old entry and the new.
     fn entries(
         self,
@@ -225,10 +235,8 @@ impl<'w> Editor<'w> {
     ) -> Result<()> {
         let (target, transaction) = (self.writer.own(), run.transaction);
         let keys = inserts.iter().flat_map(|it| it.unique_keys(target));
-        let keys = Vec::from_iter(keys.map(|(_, key)| key.clone()));
-        let values = transaction.get_many(&keys, View::Newest).await.map_err(store_error)?;
-        let keys =
-            Vec::from_iter(keys.into_iter().zip(values).filter_map(|(key, it)| it.and(Some(key))));
+        let existing = newest(transaction, keys.map(|(_, key)| key.clone()).collect()).await?;
+        let keys = Vec::from_iter(existing.into_iter().map(|(key, _)| key));
         if !keys.is_empty() {
             let locked =
                 transaction.lock_and_get(&keys, Mode::Shared, Wait::For(run.settings.lock_wait));
@@ -406,7 +414,7 @@ impl<'w> Editor<'w> {
             && new.entries.iter().all(|entry| !entry.unique || is_free(&entry.key))
             && (target.parents.is_empty() || !run.settings.foreign_key_checks);
         if is_plain {
-            let change = Change { old: None, new: Some(new) };
+            let change = Change::insert(new);
             self.write(target, change, run)?;
             report(target, change, 0, run)?;
         }
@@ -450,7 +458,7 @@ impl<'w> Editor<'w> {
                 (self.duplicate(at, change, run).await?, change.new)
             {
                 if depth > 0 && !run.session.sees(&target.table().name) {
-                    let name = &self.writer.own().table().name.name;
+                    let name = &self.writer.table().name.name;
                     let message = format!(
                         "Foreign key constraint for table '{name}' would lead to a duplicate entry in a child table"
                     );
@@ -464,7 +472,7 @@ impl<'w> Editor<'w> {
                 self.rewrite_entries(target, old, new, run).await?;
             }
             if target.table().kind == TableKind::Offsets {
-                let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
+                let [old, new] = change.values();
                 let topics = run.session.topics()?;
                 topics.change_offset(run.transaction, old, new).await?;
             }
@@ -562,7 +570,7 @@ fn report(target: &Target, change: Change<'_>, depth: usize, run: &mut Run<'_>) 
         run.session.count_row(target.table(), growth);
     }
     if run.settings.report_changes && is_logged {
-        let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
+        let [old, new] = change.values();
         match depth {
             0 => run.session.row_changed(run.transaction, target.table(), old, new)?,
             _ => run.session.row_cascaded(run.transaction, target.table(), old, new)?,

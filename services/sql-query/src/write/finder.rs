@@ -24,7 +24,7 @@ use sql_types::{Context, Error, Result, Value};
 use super::{StoredRow, TableWriter, row_hash};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::PRIMARY;
+use crate::layout::{PRIMARY, successor};
 use crate::schema::Table;
 use crate::session::Environment;
 
@@ -188,15 +188,17 @@ impl TableWriter {
         };
         let index =
             index.ok_or_else(|| missing(": the source names it by a key that is not here"))?;
-        let (mut key, mut is_entry) = (Bytes::from(layout.parts_key(index, row)), index != PRIMARY);
-        loop {
-            let data = transaction.get(&key, View::Newest).await.map_err(store_error)?;
-            let data = data.ok_or_else(|| missing(""))?;
-            if !std::mem::take(&mut is_entry) {
-                return Ok(target.decode(key, &data, run)?.values);
-            }
-            key = layout.decode_entry(&data)?.0;
+        let mut key = Bytes::from(layout.parts_key(index, row));
+        if index != PRIMARY {
+            let entry = transaction.get(&key, View::Newest).await.map_err(store_error)?;
+            key = layout.decode_entry(&entry.ok_or_else(|| missing(""))?)?.0;
         }
+        Ok(self.newest_row(key, run).await?.ok_or_else(|| missing(""))?.values)
+    }
+
+    async fn newest_row(&self, key: Bytes, run: &mut Run<'_>) -> Result<Option<StoredRow>> {
+        let data = run.transaction.get(&key, View::Newest).await.map_err(store_error)?;
+        data.map(|data| self.own().decode(key, &data, run)).transpose()
     }
 
     /// The key of a row: its primary key, or else that of a stored row with the same values.
@@ -220,11 +222,10 @@ impl TableWriter {
             None => finder.take_indexed(&row_entry(hash))?,
             key => key,
         } {
-            if let Some(data) = transaction.get(&key, View::Newest).await.map_err(store_error)? {
-                let stored = target.decode(key, &data, run)?;
-                if self.is_same(&stored.values, (row, hash), run) {
-                    return Ok(Some(stored.key));
-                }
+            if let Some(stored) = self.newest_row(key, run).await?
+                && self.is_same(&stored.values, (row, hash), run)
+            {
+                return Ok(Some(stored.key));
             }
             has_wrong_hint = true;
         }
@@ -248,14 +249,12 @@ impl TableWriter {
         finder: &mut RowFinder,
         run: &mut Run<'_>,
     ) -> Result<Option<Bytes>> {
-        let (target, transaction) = (self.own(), run.transaction);
-        let entry = text_entry(row_hash::of_text(target.table(), row, run.cx));
+        let entry = text_entry(row_hash::of_text(self.table(), row, run.cx));
         while let Some(key) = finder.take_indexed(&entry)? {
-            if let Some(data) = transaction.get(&key, View::Newest).await.map_err(store_error)? {
-                let stored = target.decode(key, &data, run)?;
-                if self.has_same_text(&stored.values, row, run) {
-                    return Ok(Some(stored.key));
-                }
+            if let Some(stored) = self.newest_row(key, run).await?
+                && self.has_same_text(&stored.values, row, run)
+            {
+                return Ok(Some(stored.key));
             }
         }
         Ok(None)
@@ -322,19 +321,16 @@ impl TableWriter {
         if entry.is_some() && finder.index.is_none() {
             finder.index = Some(transaction.new_multimap());
         }
-        let (mut found, mut noted, mut cursor) = (Found::default(), Vec::new(), Vec::new());
+        let (mut found, mut noted, mut cursor) = (Found::default(), Vec::new(), Bytes::new());
         let mut scan = transaction.scan(range, Direction::Forward, View::Newest);
-        while let Some((scanned, mut data)) = scan.next().await.map_err(store_error)? {
-            let mut key = scanned.clone();
-            if index != PRIMARY {
-                key = layout.decode_entry(&data)?.0;
-                let stored = transaction.get(&key, View::Newest).await.map_err(store_error)?;
-                let Some(stored) = stored else { continue };
-                data = stored;
-            }
+        while let Some((scanned, data)) = scan.next().await.map_err(store_error)? {
+            let row = match index {
+                PRIMARY => Some(target.decode(scanned.clone(), &data, run)?),
+                _ => self.newest_row(layout.decode_entry(&data)?.0, run).await?,
+            };
+            let Some(row) = row else { continue };
             finder.examined += 1;
             finder.examined_with_hints += 1;
-            let row = target.decode(key, &data, run)?;
             let is_equal =
                 found.same.is_none() && self.difference(&row.values, wanted.0, run).is_none();
             if is_equal && self.is_same(&row.values, wanted, run) {
@@ -352,7 +348,7 @@ impl TableWriter {
                 }
             }
             if found.same.is_some() && finder.unlocated == 0 {
-                cursor = [&scanned[..], &[0]].concat();
+                cursor = successor(&scanned);
                 break;
             }
             run.pause().await?;

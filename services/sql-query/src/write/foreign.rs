@@ -316,11 +316,9 @@ pub(super) async fn update_children(
         let scan = run.transaction.scan(range, Direction::Forward, View::Newest);
         let mut scan =
             scan.expecting(if restricts && child.index.is_some() { 1 } else { BATCH_ROWS });
-        loop {
-            let page = scan.next_page().await.map_err(store_error)?;
-            if page.is_empty() {
-                break;
-            }
+        while let page = scan.next_page().await.map_err(store_error)?
+            && !page.is_empty()
+        {
             let keys = child.keys_in(page, &editor.writer.targets[child.target], old, run)?;
             Cascade { child, action, old, new, depth: depth + 1 }.run(editor, &keys, run).await?;
         }
@@ -387,8 +385,7 @@ impl Cascade<'_> {
             (ReferentialAction::SetNull, _) => None,
         };
         let (mut values, place) = (row.row.values.clone(), Place { number: 1, refuses_null: true });
-        let mut strict = run.cx.quiet();
-        strict.strict = true;
+        let strict = run.cx.quiet_and_strict();
         for (at, (&own, &other)) in child.columns.iter().zip(&child.referenced).enumerate() {
             // The child keeps its own spelling in the columns that stay the same.
             if parent.is_some_and(|parent| is_identical(&parent[other], &self.old[other])) {

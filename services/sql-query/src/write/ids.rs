@@ -1,6 +1,6 @@
 //! Gives out the ids of an AUTO_INCREMENT column within one statement.
 
-use sql_types::{Kind, Result, SqlMode, Type, Value};
+use sql_types::{Result, SqlMode, Type, Value};
 
 use crate::errors::store_error;
 use crate::exec::Run;
@@ -80,14 +80,7 @@ impl Ids {
             AutoIncrement::Sequential => self.next_in_sequence(rows_left, run).await?,
         };
         // Once the type is exhausted its greatest id repeats, and so is a duplicate, as in MySQL.
-        let bits = match self.ty.kind {
-            Kind::TinyInt => 8,
-            Kind::SmallInt => 16,
-            Kind::MediumInt => 24,
-            Kind::Int => 32,
-            _ => 64,
-        };
-        let greatest = u64::MAX >> (64 - bits + u32::from(!self.ty.unsigned));
+        let greatest = self.ty.range().1 as u64;
         sql_types::store(Value::UInt(id.min(greatest)), &self.ty, "", 1, run.cx)
     }
 

@@ -194,7 +194,7 @@ impl<'w> Inserter<'w> {
             editor: Editor::new(writer),
             on_duplicate,
             upsert,
-            ids: Ids::new(writer.own().table()),
+            ids: Ids::new(writer.table()),
             row_count: None,
             copied: Vec::new(),
             pending: Vec::new(),
@@ -340,8 +340,7 @@ impl<'w> Inserter<'w> {
             Image::of_values(target, values, &target.layout.row_id_key(row_id), run)
         });
         let images = images.collect::<Result<Vec<Image>>>()?;
-        let mut changes: Vec<_> =
-            images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
+        let mut changes: Vec<_> = images.iter().map(Change::insert).collect();
         self.editor.clear();
         // That takes a further read, which a bulk load is spared.
         if self.ignores() && changes.len() < BATCH_ROWS && target.table().kind == TableKind::Stored
@@ -383,7 +382,7 @@ impl<'w> Inserter<'w> {
             image = Image::of_values(self.target(), values, &image.row.key, run)?;
             is_prepared = false;
         }
-        let change = Change { old: None, new: Some(&image) };
+        let change = Change::insert(&image);
         // A row outside the named partitions is refused, whether or not it has a duplicate.
         let may_overwrite = (self.upsert.is_some() || self.on_duplicate == OnDuplicate::Replace)
             && self.target().check_partition(&image.row.values).is_ok();
@@ -427,7 +426,7 @@ impl<'w> Inserter<'w> {
 
     /// Deletes the rows that `new` would duplicate.
     async fn make_room(&mut self, new: &Image, run: &mut Run<'_>) -> Result<()> {
-        let (target, change) = (self.target(), Change { old: None, new: Some(new) });
+        let (target, change) = (self.target(), Change::insert(new));
         while let Some((index, key)) = self.editor.duplicate(OWN, change, run).await? {
             let old = self.existing(&key, run).await?;
             self.editor.writer.check_replaceable(&old.row.values, run).await?;

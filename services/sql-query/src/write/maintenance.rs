@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use sql_store::{Direction, Locked, Mode, View, Wait};
+use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
 use sql_types::{Context, Error, Json, Kind, Result, Value};
 
 use super::editor::{Change, Editor, Image, duplicate_entry};
@@ -13,7 +13,8 @@ use super::values::Place;
 use super::{BATCH_ROWS, OWN, OnDuplicate, RowFinder, StoredRow, TableWriter, foreign};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{PRIMARY, index_range, row_id_counter, spanning};
+use crate::exec::reads::{Entries, take};
+use crate::layout::{PRIMARY, index_range, row_id_counter, spanning, successor};
 use crate::schema::{IndexId, IndexState};
 use crate::session::{Environment, Outcome};
 
@@ -180,7 +181,7 @@ impl TableWriter {
 
     /// The first stored column in which two rows differ.
     pub(super) fn difference(&self, a: &[Value], b: &[Value], run: &Run<'_>) -> Option<usize> {
-        let columns = &self.own().table().columns;
+        let columns = &self.table().columns;
         (0..columns.len()).find(|&at| !columns[at].is_virtual() && differ(&a[at], &b[at], run.cx))
     }
 
@@ -196,10 +197,7 @@ impl TableWriter {
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
             let run = &mut Run::new(environment, &[], 0);
-            let mut range = index_range(self.own().table().id, IndexId::PRIMARY);
-            if let Some(after) = after {
-                range.start = [after, &[0]].concat().into();
-            }
+            let range = self.keys_after(IndexId::PRIMARY, after);
             let (transaction, view) =
                 (run.transaction, if lock { View::Newest } else { View::Snapshot });
             let since = transaction.known_timestamp();
@@ -239,27 +237,15 @@ impl TableWriter {
         limit: usize,
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-            let (transaction, mut range) = (run.transaction, index_range(target.table().id, index));
-            if let Some(after) = after {
-                range.start = [after, &[0]].concat().into();
-            }
-            let mut scan =
-                transaction.scan(range, Direction::Forward, View::Snapshot).expecting(limit);
-            let (mut entries, mut keys) = (Vec::new(), Vec::new());
-            while keys.len() < limit
-                && let Some((entry, value)) = scan.next().await.map_err(store_error)?
-            {
-                entries.push(entry);
-                keys.push(target.layout.decode_entry(&value)?.0);
-            }
-            let rows = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
-            let decode = |(entry, data): (Bytes, Option<Bytes>)| {
-                let data =
-                    data.ok_or_else(|| target.layout.corrupt("an index entry has no row"))?;
-                target.decode(entry, &data, run)
+            let run = &mut Run::new(environment, &[], 0);
+            let entries = self.entries_after(index, after, limit, run).await?;
+            let rows = self.rows_of(&entries, View::Snapshot, run).await?;
+            let with_entry = |((key, _), row): (_, Option<StoredRow>)| {
+                let row =
+                    row.ok_or_else(|| self.own().layout.corrupt("an index entry has no row"))?;
+                Ok(StoredRow { key, ..row })
             };
-            entries.into_iter().zip(rows).map(decode).collect()
+            entries.into_iter().zip(rows).map(with_entry).collect()
         })
     }
 
@@ -276,13 +262,7 @@ impl TableWriter {
             if let Some(index) = layout.text_indexes.iter().find(|known| known.id == index) {
                 return postings::backfill(index, rows, run).await;
             }
-            let index = layout
-                .indexes
-                .iter()
-                .position(|known| known.id == index)
-                .filter(|&at| at != PRIMARY);
-            let index =
-                index.ok_or_else(|| Error::internal("the index to build is not in its table"))?;
+            let index = self.position_of(index)?;
             let entries = target.entries(index, rows, run)?;
             let unique = entries.iter().filter(|entry| entry.unique).map(|entry| entry.key.clone());
             let (unique, wait) =
@@ -327,8 +307,7 @@ impl TableWriter {
                 images.push(Image::new(target, row, run)?);
             }
             if run.settings.foreign_key_checks {
-                let changes: Vec<_> =
-                    images.iter().map(|new| Change { old: None, new: Some(new) }).collect();
+                let changes: Vec<_> = images.iter().map(Change::insert).collect();
                 let mut editor = Editor::new(self);
                 foreign::find_parents(&mut editor, target, &changes, run).await?;
                 for change in changes {
@@ -347,7 +326,7 @@ impl TableWriter {
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
             let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-            let (layout, transaction) = (&target.layout, run.transaction);
+            let layout = &target.layout;
             let public = (1..layout.indexes.len())
                 .filter(|&at| layout.indexes[at].state == IndexState::Public);
             let (public, mut faults, mut row_count) = (public.collect::<Vec<_>>(), Vec::new(), 0);
@@ -367,12 +346,7 @@ impl TableWriter {
                     audit.check(&rows, run).await?;
                 }
                 for &index in &public {
-                    let entries = target.entries(index, &rows, run)?.into_iter();
-                    let (keys, values): (Vec<_>, Vec<_>) =
-                        entries.map(|e| (e.key, Some(e.value))).unzip();
-                    let stored =
-                        transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
-                    let wrong = values.iter().zip(&stored).filter(|(a, b)| a != b).count();
+                    let wrong = self.unindexed(index, &rows, run).await?.len();
                     if wrong > 0 {
                         let name = &layout.indexes[index].name;
                         faults.push(format!("Index '{name}' lacks the entries of {wrong} rows"));
@@ -403,6 +377,60 @@ impl TableWriter {
         })
     }
 
+    /// Returns the keys of an index, or only those after one of them.
+    fn keys_after(&self, index: IndexId, after: Option<&[u8]>) -> KeyRange {
+        let all = index_range(self.table().id, index);
+        KeyRange { start: after.map_or(all.start, successor), end: all.end }
+    }
+
+    /// Reads up to `limit` of those keys from the snapshot, with their values.
+    pub(super) async fn entries_after(
+        &self,
+        index: IndexId,
+        after: Option<&[u8]>,
+        limit: usize,
+        run: &mut Run<'_>,
+    ) -> Result<Entries> {
+        let scan =
+            run.transaction.scan(self.keys_after(index, after), Direction::Forward, View::Snapshot);
+        take(&mut scan.expecting(limit), limit).await
+    }
+
+    /// Reads the row that each entry of a secondary index names.
+    pub(super) async fn rows_of(
+        &self,
+        entries: &Entries,
+        view: View,
+        run: &mut Run<'_>,
+    ) -> Result<Vec<Option<StoredRow>>> {
+        let target = self.own();
+        let keys = entries.iter().map(|(_, value)| Ok(target.layout.decode_entry(value)?.0));
+        let keys = keys.collect::<Result<Vec<Bytes>>>()?;
+        let stored = run.transaction.get_many(&keys, view).await.map_err(store_error)?;
+        let rows = keys.into_iter().zip(stored);
+        rows.map(|(key, data)| data.map(|it| target.decode(key, &it, run)).transpose()).collect()
+    }
+
+    /// Returns the keys of those of the snapshot's `rows` that lack their entry in an index.
+    pub(super) async fn unindexed(
+        &self,
+        index: usize,
+        rows: &[StoredRow],
+        run: &mut Run<'_>,
+    ) -> Result<Vec<Bytes>> {
+        let entries = self.own().entries(index, rows, run)?.into_iter();
+        let (keys, values): (Vec<_>, Vec<_>) = entries.map(|it| (it.key, Some(it.value))).unzip();
+        let stored = run.transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
+        let wrong = (0..rows.len()).filter(|&at| stored[at] != values[at]);
+        Ok(wrong.map(|at| rows[at].key.clone()).collect())
+    }
+
+    pub(super) fn position_of(&self, index: IndexId) -> Result<usize> {
+        let position = self.own().layout.indexes.iter().position(|known| known.id == index);
+        let position = position.filter(|&at| at != PRIMARY);
+        position.ok_or_else(|| Error::internal("the secondary index is not in its table"))
+    }
+
     fn scan_index(&self, index: usize, run: &Run<'_>) -> sql_store::Scan {
         let layout = &self.own().layout;
         let range = index_range(layout.table.id, layout.indexes[index].id);
@@ -418,17 +446,6 @@ impl TableWriter {
         }
         Ok(count)
     }
-}
-
-/// Reads up to `limit` keys with their values.
-pub(super) async fn take(scan: &mut sql_store::Scan, limit: usize) -> Result<Vec<(Bytes, Bytes)>> {
-    let mut page = Vec::new();
-    while page.len() < limit
-        && let Some(entry) = scan.next().await.map_err(store_error)?
-    {
-        page.push(entry);
-    }
-    Ok(page)
 }
 
 /// Values with the same text are equal, because a copied JSON document has lost the SQL types of

@@ -15,11 +15,11 @@ use sql_store::{Direction, KeyRange, Locked, Mode, View, Wait};
 use sql_types::Result;
 
 use super::editor::{Change, Editor, Image, duplicate_entry};
-use super::maintenance::take;
 use super::values::Place;
 use super::{OWN, StoredRow, TableWriter};
 use crate::errors::store_error;
 use crate::exec::Run;
+use crate::exec::reads::{newest, take};
 use crate::layout::{CHANGE_LOG, COPY_KEYS, ORIGINAL_KEYS, moved_key, row_id_counter};
 use crate::schema::{IndexId, TableId};
 use crate::session::Environment;
@@ -60,10 +60,8 @@ impl TableWriter {
                     transaction.delete(key).map_err(store_error)?;
                 }
             }
-            for (key, data) in changed.keys.iter().zip(newest(&changed.keys, run).await?) {
-                changed
-                    .rows
-                    .extend(data.map(|it| target.decode(key.clone(), &it, run)).transpose()?);
+            for (key, data) in newest(transaction, changed.keys.clone()).await? {
+                changed.rows.push(target.decode(key, &data, run)?);
             }
             Ok(changed)
         })
@@ -125,11 +123,11 @@ impl TableWriter {
                 )?;
                 copies.push((same_key, image));
             }
-            let changes = copies.iter().map(|(_, new)| Change { old: None, new: Some(new) });
+            let changes = copies.iter().map(|(_, new)| Change::insert(new));
             let mut editor = Editor::new(self);
             editor.prepare(OWN, &Vec::from_iter(changes), run).await?;
             for (original, copy) in &copies {
-                let change = Change { old: None, new: Some(copy) };
+                let change = Change::insert(copy);
                 if editor.insert_prepared(copy, run)? {
                     run.pause().await?;
                 } else {
@@ -157,10 +155,11 @@ impl TableWriter {
         originals: &'a [Bytes],
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, id) = (&mut Run::new(environment, &[], 0), self.own().table().id);
+            let (run, id) = (&mut Run::new(environment, &[], 0), self.table().id);
             let records =
                 Vec::from_iter(originals.iter().flat_map(|key| key_records(id, key, key)));
-            let (records, mut pairs) = (newest(&records, run).await?, Vec::new());
+            let records = run.transaction.get_many(&records, View::Newest).await;
+            let (records, mut pairs) = (records.map_err(store_error)?, Vec::new());
             for (original, records) in originals.iter().zip(records.as_chunks().0) {
                 let original = moved_key(original, id, IndexId::PRIMARY);
                 match records {
@@ -188,7 +187,7 @@ impl TableWriter {
         copy: &Bytes,
         run: &mut Run<'_>,
     ) -> Result<bool> {
-        let (transaction, id) = (run.transaction, self.own().table().id);
+        let (transaction, id) = (run.transaction, self.table().id);
         let original = transaction.get(&moved_key(copy, id, ORIGINAL_KEYS), View::Newest).await;
         let original = original.map_err(store_error)?.unwrap_or_else(|| copy.clone());
         let noted = transaction.get(&moved_key(&original, id, CHANGE_LOG), View::Newest).await;
@@ -207,7 +206,7 @@ impl TableWriter {
         let Some(old) = editor.load(OWN, copy, run).await? else { return Ok(false) };
         editor.commit_row(Change { old: Some(&old), new: None }, false, run).await?;
         if copy != original {
-            for key in key_records(self.own().table().id, original, copy) {
+            for key in key_records(self.table().id, original, copy) {
                 run.transaction.delete(key).map_err(store_error)?;
             }
         }
@@ -218,8 +217,4 @@ impl TableWriter {
 /// Where the key of a row's copy is recorded, and where that of a copy's original.
 fn key_records(table: TableId, original: &[u8], copy: &[u8]) -> [Bytes; 2] {
     [moved_key(original, table, COPY_KEYS), moved_key(copy, table, ORIGINAL_KEYS)]
-}
-
-async fn newest(keys: &[Bytes], run: &mut Run<'_>) -> Result<Vec<Option<Bytes>>> {
-    run.transaction.get_many(keys, View::Newest).await.map_err(store_error)
 }

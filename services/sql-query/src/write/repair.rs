@@ -5,13 +5,13 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use sql_store::{Direction, Mode, View, Wait};
-use sql_types::{Error, Result};
+use sql_store::{Mode, View, Wait};
+use sql_types::Result;
 
 use super::{StoredRow, TableWriter};
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::index_range;
+use crate::exec::reads::{Entries, newest};
 use crate::schema::IndexId;
 use crate::session::Environment;
 
@@ -27,19 +27,8 @@ impl TableWriter {
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
             let run = &mut Run::new(environment, &[], 0);
-            let (transaction, mut range) =
-                (run.transaction, index_range(self.own().table().id, index));
-            if let Some(after) = after {
-                range.start = [after, &[0]].concat().into();
-            }
-            let mut scan =
-                transaction.scan(range, Direction::Forward, View::Snapshot).expecting(limit);
-            let mut entries = Vec::new();
-            while entries.len() < limit
-                && let Some(entry) = scan.next().await.map_err(store_error)?
-            {
-                entries.push(entry);
-            }
+            let (transaction, entries) =
+                (run.transaction, self.entries_after(index, after, limit, run).await?);
             let last = entries.last().map(|(key, _)| key.clone());
             let suspects = self.stale_among(index, entries, View::Snapshot, run).await?;
             if suspects.is_empty() {
@@ -48,10 +37,7 @@ impl TableWriter {
             // A writer that gives a row one of these keys must lock it too.
             let wait = Wait::For(run.settings.lock_wait);
             transaction.lock(&suspects, Mode::Exclusive, wait).await.map_err(store_error)?;
-            let values =
-                transaction.get_many(&suspects, View::Newest).await.map_err(store_error)?;
-            let entries = suspects.into_iter().zip(values);
-            let entries: Vec<_> = entries.filter_map(|(key, value)| Some((key, value?))).collect();
+            let entries = newest(transaction, suspects).await?;
             for key in self.stale_among(index, entries, View::Newest, run).await? {
                 transaction.delete(key).map_err(store_error)?;
             }
@@ -63,18 +49,13 @@ impl TableWriter {
     async fn stale_among(
         &self,
         index: IndexId,
-        entries: Vec<(Bytes, Bytes)>,
+        entries: Entries,
         view: View,
         run: &mut Run<'_>,
     ) -> Result<Vec<Bytes>> {
-        let (target, index, mut row_keys) = (self.own(), self.position_of(index)?, Vec::new());
-        for (_, value) in &entries {
-            row_keys.push(target.layout.decode_entry(value)?.0);
-        }
-        let rows = run.transaction.get_many(&row_keys, view).await.map_err(store_error)?;
-        let mut stale = Vec::new();
-        for ((key, _), (row_key, data)) in entries.into_iter().zip(row_keys.into_iter().zip(rows)) {
-            let row = data.map(|data| target.decode(row_key, &data, run)).transpose()?;
+        let (target, index, mut stale) = (self.own(), self.position_of(index)?, Vec::new());
+        let rows = self.rows_of(&entries, view, run).await?;
+        for ((key, _), row) in entries.into_iter().zip(rows) {
             if target.entries(index, row.as_slice(), run)?.iter().all(|entry| entry.key != key) {
                 stale.push(key);
             }
@@ -92,29 +73,15 @@ impl TableWriter {
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
             let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-            let (transaction, index) = (run.transaction, self.position_of(index)?);
-            let (mut keys, mut values) = (Vec::new(), Vec::new());
-            for entry in target.entries(index, rows, run)? {
-                keys.push(entry.key);
-                values.push(Some(entry.value));
-            }
-            let stored = transaction.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
-            let wrong = (0..rows.len()).filter(|&at| stored[at] != values[at]);
-            let keys: Vec<Bytes> = wrong.map(|at| rows[at].key.clone()).collect();
+            let (transaction, keys) =
+                (run.transaction, self.unindexed(self.position_of(index)?, rows, run).await?);
             if keys.is_empty() {
                 return Ok(Vec::new());
             }
             let wait = Wait::For(run.settings.lock_wait);
             transaction.lock(&keys, Mode::Shared, wait).await.map_err(store_error)?;
-            let newest = transaction.get_many(&keys, View::Newest).await.map_err(store_error)?;
-            let existing =
-                keys.into_iter().zip(newest).filter_map(|(key, data)| Some((key, data?)));
-            existing.map(|(key, data)| target.decode(key, &data, run)).collect()
+            let existing = newest(transaction, keys).await?;
+            existing.into_iter().map(|(key, data)| target.decode(key, &data, run)).collect()
         })
-    }
-
-    fn position_of(&self, index: IndexId) -> Result<usize> {
-        let position = self.own().layout.indexes.iter().position(|known| known.id == index);
-        position.ok_or_else(|| Error::internal("the index to repair is not in its table"))
     }
 }

@@ -18,7 +18,7 @@ impl TableWriter {
     /// Has [`TableWriter::insert`] and the statements fire the table's triggers.
     pub fn add_triggers(&mut self, session: &mut dyn Session) {
         if let Some(programs) = session.programs() {
-            self.triggers = programs.triggers(self.own().table());
+            self.triggers = programs.triggers(self.table());
         }
         self.targets[OWN].defers_nulls = self.has_trigger(Timing::Before, TriggerEvent::Update);
     }
@@ -137,7 +137,7 @@ impl TableWriter {
         run: &Run<'_>,
     ) -> Result<bool> {
         let nulls = assigned.iter().filter(|at| row[**at].is_null());
-        let mut columns = nulls.map(|at| &self.own().table().columns[*at]);
+        let mut columns = nulls.map(|at| &self.table().columns[*at]);
         let Some(column) = columns.find(|it| !it.ty.nullable && it.auto_increment.is_none()) else {
             return Ok(true);
         };
@@ -201,7 +201,7 @@ impl Editor<'_> {
         run: &mut Run<'_>,
     ) -> Result<()> {
         let writer = self.writer;
-        let [old, new] = [change.old, change.new].map(|it| Some(&it?.row.values[..]));
+        let [old, new] = change.values();
         let event = match (old, new) {
             (None, _) => TriggerEvent::Insert,
             (_, None) => TriggerEvent::Delete,

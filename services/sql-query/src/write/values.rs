@@ -147,10 +147,8 @@ impl Target {
             Some(ColumnDefault::Now) => self.now(at, run).ok(),
             Some(ColumnDefault::Expression(_)) => None,
             None if column.ty.nullable || column.generated.is_some() => Some(Value::Null),
-            None if column.auto_increment.is_some() || column.ty.kind == Kind::Enum => {
-                Some(if column.auto_increment.is_some() { Value::Null } else { column.ty.zero() })
-            }
-            None => None,
+            None if column.auto_increment.is_some() => Some(Value::Null),
+            None => (column.ty.kind == Kind::Enum).then(|| column.ty.zero()),
         }
     }
 
@@ -235,9 +233,7 @@ impl Target {
         run: &mut Run<'_>,
     ) -> Result<()> {
         for (at, expr) in &self.generated {
-            if changed.contains(at)
-                || crate::ir::slots_of([expr]).iter().any(|it| changed.contains(it))
-            {
+            if changed.contains(at) || expr.reads(|slot| changed.contains(&slot)) {
                 let value = run.compute_on(row, expr)?;
                 row[*at] = self.reject_null(*at, value, place, run)?;
                 changed.push(*at);

@@ -140,11 +140,12 @@ impl Call<'_> {
 
     /// NULL with the warning that an argument is not a valid `kind`.
     pub fn invalid(&self, kind: &str, at: usize) -> Result<Value> {
+        self.null_with(self.incorrect(kind, at))
+    }
+
+    pub fn incorrect(&self, kind: &str, at: usize) -> Error {
         let (text, name) = (crate::error::excerpt(&self.bytes(at)), self.site.name);
-        self.null_with(Error::new(
-            1411,
-            format!("Incorrect {kind} value: '{text}' for function {name}"),
-        ))
+        Error::new(1411, format!("Incorrect {kind} value: '{text}' for function {name}"))
     }
 
     /// A result of the function's integer type.

@@ -34,7 +34,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         (1, 2),
         |b| b.binary(16),
         |c| {
-            let bytes = parse_uuid(&c.bytes(0)).ok_or_else(|| not_a_uuid(c))?;
+            let bytes = parse_uuid(&c.bytes(0)).ok_or_else(|| c.incorrect("string", 0))?;
             match c.integer_or(1, 0)? {
                 0 => c.string(bytes),
                 _ => c.string([&bytes[6..8], &bytes[4..6], &bytes[..4], &bytes[8..]].concat()),
@@ -46,8 +46,9 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         (1, 2),
         |b| b.text(36),
         |c| {
-            let bytes =
-                Some(c.encoded(0)).filter(|b| b.len() == 16).ok_or_else(|| not_a_uuid(c))?;
+            let bytes = Some(c.encoded(0))
+                .filter(|b| b.len() == 16)
+                .ok_or_else(|| c.incorrect("string", 0))?;
             Ok(match c.integer_or(1, 0)? {
                 0 => uuid_text(&bytes),
                 _ => uuid_text(&[&bytes[4..8], &bytes[2..4], &bytes[..2], &bytes[8..]].concat()),
@@ -151,9 +152,4 @@ fn parse_uuid(text: &[u8]) -> Option<bytes::Bytes> {
     let parts: Vec<&[u8]> = text.split(|&byte| byte == b'-').collect();
     let lengths: Vec<usize> = parts.iter().map(|part| part.len()).collect();
     from_digits(&parts.concat(), 4).filter(|_| matches!(lengths[..], [32] | [8, 4, 4, 4, 12]))
-}
-
-fn not_a_uuid(c: &Call) -> Error {
-    let (text, name) = (crate::error::excerpt(&c.bytes(0)), c.site.name);
-    Error::new(1411, format!("Incorrect string value: '{text}' for function {name}"))
 }

@@ -1,7 +1,7 @@
 //! AES_ENCRYPT and AES_DECRYPT.
 
 use super::call::{Binding, Call};
-use super::{Definition, define, wrong_count};
+use super::{Definition, define};
 use crate::work::spend;
 use crate::{Error, Level, Result, Type, Value};
 use aes::cipher::consts::U16;
@@ -98,7 +98,7 @@ fn vector(c: &Call) -> Result<Option<[u8; BLOCK_BYTES]>> {
             c.cx.record(Level::Warning, Error::new(1618, "<IV> option ignored"));
             Ok(None)
         }
-        (true, false) => Err(wrong_count(name)),
+        (true, false) => Err(Error::wrong_count(name)),
         (true, true) => c.encoded(2).first_chunk().copied().map(Some).ok_or_else(|| {
             let message = format!(
                 "The initialization vector supplied to {name} is too short. Must be at least 16 \

@@ -1,7 +1,7 @@
 //! Functions that build, read and search JSON documents.
 
 use super::call::{Binding, Call, boolean, document, json_name, nullable_integer};
-use super::{Definition, MANY, define, wrong_count};
+use super::{Definition, MANY, define};
 use crate::json::Quoted;
 use crate::types::common_collation;
 use crate::work::{Meter, spend};
@@ -114,7 +114,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 
 /// A document from arguments that come in pairs after the first `leading`.
 pub(super) fn with_pairs(b: &mut Binding, leading: usize) -> Result<Type> {
-    if b.arguments.len() % 2 == leading { document(b) } else { Err(wrong_count(b.site.name)) }
+    if b.arguments.len() % 2 == leading {
+        document(b)
+    } else {
+        Err(Error::wrong_count(b.site.name))
+    }
 }
 
 /// An argument as a path without wildcards.

@@ -87,7 +87,7 @@ impl Function {
             return Err(unknown(name));
         };
         if !(definition.least..=definition.most).contains(&arguments.len()) {
-            return Err(wrong_count(name));
+            return Err(Error::wrong_count(name));
         }
         spatial::check_arguments(name, arguments)?;
         Function::bind(name, definition, Origin::Definition, arguments, cx)
@@ -102,7 +102,7 @@ impl Function {
     pub fn call(&self, arguments: &[Value], cx: &Context) -> Result<Value> {
         let site = &*self.site;
         if arguments.len() != site.types.len() {
-            return Err(wrong_count(site.name));
+            return Err(Error::wrong_count(site.name));
         }
         if !site.takes_null && arguments.iter().any(Value::is_null) {
             return Ok(Value::Null);
@@ -338,8 +338,4 @@ fn unknown(name: &str) -> Error {
         return Error::unsupported(format!("the function {name}"));
     }
     Error::new(1305, format!("FUNCTION {name} does not exist"))
-}
-
-fn wrong_count(name: &str) -> Error {
-    Error::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
 }

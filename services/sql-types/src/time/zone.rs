@@ -2,6 +2,7 @@
 
 use super::{DAY, DateTime, HOUR, MINUTE, SECOND};
 use crate::{Error, Result, number};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -127,5 +128,17 @@ impl fmt::Display for TimeZone {
             }
             Rule::Named(zone, _) => f.write_str(zone.iana_name().unwrap_or("UTC")),
         }
+    }
+}
+
+impl Serialize for TimeZone {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for TimeZone {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TimeZone, D::Error> {
+        TimeZone::parse(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }

@@ -51,14 +51,14 @@ fn added_columns_keep_their_default_and_dropped_ones_are_skipped() {
     let document = Value::from(Json::parse("[1]").unwrap());
     let bytes = row::encode([(1, &Value::Null), (2, &document), (3, &Value::Int(3))]).into();
     let mut out = vec![Value::from("default"); 3];
-    row::decode(&bytes, |id| [1, 3, 4].iter().position(|&own| own == id), &mut out).unwrap();
+    assert!(!row::decode_listed(&bytes, &[(1, 0), (3, 1), (4, 2)], &mut out).unwrap());
     assert_eq!(out, [Value::Null, Value::Int(3), "default".into()]);
 }
 
 #[test]
 fn a_row_that_is_cut_short_or_newer_is_refused() {
     let decode = |bytes: &[u8]| {
-        row::decode(&Bytes::copy_from_slice(bytes), |_| Some(0), &mut [Value::Null]).is_ok()
+        row::decode_listed(&Bytes::copy_from_slice(bytes), &[(1, 0)], &mut [Value::Null]).is_ok()
     };
     for (_, value) in samples() {
         let bytes = row::encode([(1, &value)]);

@@ -18,7 +18,6 @@ macro_rules! portable {
         enum Portable {
             $($op $(($($ty),+))?,)+
             InList(Vec<Expr>, Vec<Comparator>),
-            ReadDate(DateReading),
         }
 
         impl Portable {
@@ -29,7 +28,6 @@ macro_rules! portable {
                     Op::InList(it) if it.items.iter().all(is_portable) => {
                         Portable::InList(it.items.clone(), it.comparators.clone())
                     }
-                    Op::ReadDate(reading) => Portable::ReadDate(*reading),
                     _ => return None,
                 })
             }
@@ -41,7 +39,6 @@ macro_rules! portable {
                         let id = CacheId::new();
                         Op::InList(Arc::new(InList { id, items, comparators, spelled_out: None }))
                     }
-                    Portable::ReadDate(reading) => Op::ReadDate(reading),
                 }
             }
         }
@@ -51,7 +48,7 @@ macro_rules! portable {
 portable! {
     Constant(value: Value), Parameter(at: usize), Slot(slot: Slot),
     Call(name: String, function: Function), And, Or, Case, Coalesce, Present, Convert, Retype,
-    ValidText, ValidIn(charset: Charset, code: u16), AnyValue,
+    ValidText, ValidIn(charset: Charset, code: u16), AnyValue, ReadDate(reading: DateReading),
 }
 
 /// An operation, the number of its arguments, and its type. It follows its arguments.
@@ -59,17 +56,14 @@ type Postfix = Vec<(Portable, usize, Type)>;
 
 /// Returns whether another node can evaluate an expression.
 pub(in crate::exec) fn is_portable(expr: &Expr) -> bool {
-    fn has_portable_ops(expr: &Expr) -> bool {
-        Portable::of(&expr.op).is_some() && expr.args.iter().all(has_portable_ops)
-    }
     let is_small = expr.size <= TERMS_MAX && expr.height <= HEIGHT_MAX;
-    is_small && !expr.volatile && has_portable_ops(expr)
+    is_small && !expr.volatile && !expr.has_part(|it| Portable::of(&it.op).is_none())
 }
 
 /// Returns whether an expression has a long IN list. Its table is built when it is first used, and
 /// so would raise its warnings again in each step.
 pub(super) fn has_list(expr: &Expr) -> bool {
-    matches!(expr.op, Op::InList(_)) || expr.args.iter().any(has_list)
+    expr.has_part(|it| matches!(it.op, Op::InList(_)))
 }
 
 fn put(expr: &Expr, out: &mut Postfix) -> Option<()> {

@@ -26,7 +26,7 @@ pub(super) use expression::is_portable;
 pub use server::serve_fragments;
 
 /// Nodes work for each other only if they agree on this. The number is that of the messages' form.
-const VERSION: (u32, u32, &str) = (1, REVISION, env!("CARGO_PKG_VERSION"));
+const VERSION: (u32, u32, &str) = (2, REVISION, env!("CARGO_PKG_VERSION"));
 const FRAGMENT_BYTES_MAX: usize = 512 << 10;
 /// The most memory that a step fills, and its largest share of the statement's. All groups of an
 /// answer are kept, even if the statement has begun to spill.

@@ -23,9 +23,10 @@ use super::{
 use crate::errors::store_error;
 use crate::exec::Run;
 use crate::exec::ranges::{Span, spans_for_rows};
-use crate::exec::read_committed::only;
+use crate::exec::reads::found_points;
+use crate::ir::Expr;
 use crate::ir::{OnConflict, Probe, Scan, Slot, slots_of};
-use crate::layout::PRIMARY;
+use crate::layout::{PRIMARY, spanning, successor};
 use crate::plan::key_parts;
 use crate::schema::TableKind;
 
@@ -86,8 +87,7 @@ pub(in crate::exec) fn announce<'r>(
         return 0;
     }
     let most = batches.next_count.max(OPENS_MIN);
-    let mut conditions = Vec::new();
-    scan.filter.iter().for_each(|filter| filter.split_into(&mut conditions));
+    let mut conditions = scan.filter.as_ref().map_or_else(Vec::new, Expr::conjuncts);
     conditions.retain(|it| !it.waits && !it.volatile);
 
     // A row that raises anything is left to the scan.
@@ -169,8 +169,7 @@ fn rows_per_range(scan: &Scan, wanted: Option<usize>) -> Option<usize> {
         return (!scan.options.alternatives.is_empty()).then_some(SHORT_PAGE_ROWS);
     };
     let probe = &scan.probes[0];
-    let searched = probe.equal.len() + usize::from(!probe.bounds.is_empty());
-    let parts = key_parts(&scan.layout, probe.index).take(searched);
+    let parts = key_parts(&scan.layout, probe.index).take(probe.part_count());
     let own = scan.first..scan.first + scan.layout.table.columns.len();
     let is_other =
         |it| own.contains(&it) && !parts.clone().any(|part| own.start + part.column == it);
@@ -274,7 +273,7 @@ impl BatchReader<'_> {
         let ranges = Vec::from_iter(ranges.into_iter().take(self.rows_max));
         let keys = Vec::from_iter(ranges.iter().map(|range| range.start.clone()));
         let values = self.get(&keys, locks).await?;
-        Ok((ranges, super::reader::found_points(keys, values)))
+        Ok((ranges, found_points(keys, values)))
     }
 
     async fn read_ranges(
@@ -296,7 +295,7 @@ impl BatchReader<'_> {
     async fn first_entries(&self, ranges: Vec<KeyRange>, per_range: Option<usize>) -> Read {
         let mut pages = self.read_across(&ranges).await?;
         let mut count = pages.iter().map(|(page, _)| page.len()).sum::<usize>();
-        let direction = if self.scan.backward { Direction::Backward } else { Direction::Forward };
+        let direction = self.scan.direction();
         let page_rows = per_range.unwrap_or(self.rows_max / RANGES_AT_ONCE);
         for some in ranges[pages.len()..].chunks(RANGES_AT_ONCE) {
             if count >= self.rows_max {
@@ -321,7 +320,7 @@ impl BatchReader<'_> {
             page.truncate(most);
             match page.last().filter(|_| is_cut) {
                 Some((last, _)) if self.scan.backward => range.start = last.clone(),
-                Some((last, _)) => range.end = only(last).end,
+                Some((last, _)) => range.end = Some(successor(last)),
                 None => {}
             }
             if self.scan.backward {
@@ -383,7 +382,7 @@ impl BatchReader<'_> {
         for run in keys.chunk_by(follows) {
             match run {
                 [first, .., last] if run.len() >= CONSECUTIVE_KEYS_MIN => {
-                    ranges.push(KeyRange { start: first.clone(), end: only(last).end });
+                    ranges.push(spanning(first, last));
                 }
                 _ => points.extend_from_slice(run),
             }

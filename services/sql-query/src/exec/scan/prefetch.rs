@@ -8,9 +8,9 @@ use futures_util::future::try_join_all;
 use sql_store::{Transaction, View};
 use sql_types::Result;
 
-use super::reader::found_points;
 use super::{Found, SHORT_PAGE_ROWS, ScanCursor};
 use crate::errors::store_error;
+use crate::exec::reads::found_points;
 
 /// Half of the first page of a scan that is wanted only until some rows pass its filter.
 const FILTERED_STEP: usize = 8;

@@ -4,14 +4,15 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use sql_store::{Direction, Transaction, View};
+use sql_store::{Transaction, View};
 use sql_types::Result;
 
 use super::{Found, Locking};
 use crate::errors::store_error;
 use crate::exec::ranges::Span;
+use crate::exec::reads::{Entries, found_points};
 use crate::ir::Scan;
-use crate::layout::PRIMARY;
+use crate::layout::{PRIMARY, successor};
 
 /// How many keys one request reads or locks, and how many ranges are read at once.
 pub(in crate::exec) const KEYS_PER_REQUEST: usize = 512;
@@ -158,7 +159,7 @@ impl<'p> Reader<'p> {
     }
 
     async fn open_ranges(&mut self, transaction: &Transaction) -> Result<()> {
-        let direction = if self.scan.backward { Direction::Backward } else { Direction::Forward };
+        let direction = self.scan.direction();
         let (view, prefetches) = (self.view(), self.step > 0 && self.wanted.is_none());
         let gaps = self.locking.filter(|locking| locking.gaps);
         let at_once = if gaps.is_some() && self.wanted.is_some() { 1 } else { RANGES_AT_ONCE };
@@ -179,7 +180,7 @@ impl<'p> Reader<'p> {
                 if self.scan.backward {
                     (rest.end, range.start) = (Some(last.clone()), last);
                 } else {
-                    rest.start = [&last[..], &[0]].concat().into();
+                    rest.start = successor(&last);
                     range.end = Some(rest.start.clone());
                 }
                 self.spans.push_front(Span { index: *index, range: rest, point: false });
@@ -208,14 +209,5 @@ impl<'p> Reader<'p> {
     }
 }
 
-type Entries = Vec<(Bytes, Bytes)>;
 /// Keys and values with the index that they belong to.
 type Page = (usize, Entries);
-
-/// Takes a value for each key, and drops the keys that have none.
-pub(super) fn found_points(
-    keys: Vec<Bytes>,
-    values: impl IntoIterator<Item = Option<Bytes>>,
-) -> Entries {
-    keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect()
-}

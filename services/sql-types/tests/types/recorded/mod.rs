@@ -234,6 +234,9 @@ fn show(value: &Value, ty: &Type, cx: &Context) -> String {
 fn assert_survives_storage(value: &Value) {
     let bytes = row::encode([(7, value), (300, value)]).into();
     let mut decoded = [Value::Int(-1)];
-    row::decode(&bytes, |id| (id == 300).then_some(0), &mut decoded).unwrap();
+    row::decode_listed(&bytes, &[(300, 0)], &mut decoded).unwrap();
     assert_eq!(decoded[0], *value);
+    let mut spilled = Vec::new();
+    row::encode_values(&decoded, &mut spilled);
+    assert_eq!(row::decode_values(&spilled.into()).unwrap(), decoded);
 }
