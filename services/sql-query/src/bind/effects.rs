@@ -10,7 +10,7 @@ use crate::syntax::Call;
 /// It covers all expressions that have been bound so far, also those of views.
 #[derive(Default)]
 pub(crate) struct Effects {
-    /// The calls whose results the rows alone do not decide.
+    /// The aggregates that depend on the order of rows.
     pub calls: BTreeSet<Call>,
     /// All calls, if they are wanted.
     pub log: Option<Vec<BoundCall>>,

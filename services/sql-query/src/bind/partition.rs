@@ -5,7 +5,6 @@ use std::sync::Arc;
 use sql_types::{Context, Error, Kind, Result, SqlMode, Value};
 
 use super::row::{generated_columns, row_expression};
-use super::typer::dependent_call;
 use crate::indexed::{differing_columns, outside_utc};
 use crate::ir::partition::{Partitioner, compute, not_allowed, not_of_columns};
 use crate::ir::{Expr, Op, Slot, slots_of};
@@ -135,6 +134,9 @@ fn check(expr: &Expr, table: &Table) -> Result<()> {
         Op::Call(name, _) => name.as_str(),
         _ => return Err(not_allowed()),
     };
+    let is_week = |unit: &Expr| {
+        unit.as_constant().and_then(Value::as_str).is_some_and(|it| it.eq_ignore_ascii_case("week"))
+    };
     let kinds: &[Kind] = match name {
         _ if ARITHMETIC.contains(&name) => {
             let has_zone = expr.args.iter().any(|arg| arg.ty.kind == Kind::Timestamp);
@@ -142,7 +144,8 @@ fn check(expr: &Expr, table: &Table) -> Result<()> {
         }
         _ if OF_DATES.contains(&name) => &[Kind::Date, Kind::DateTime],
         _ if OF_TIMES.contains(&name) => &[Kind::Time, Kind::DateTime],
-        "extract" if dependent_call(name, &expr.args).is_some() => &[],
+        // In MySQL, the number of a week depends on `default_week_format`.
+        "extract" if is_week(&expr.args[0]) => &[],
         "extract" => &[Kind::Date, Kind::DateTime, Kind::Time],
         "unix_timestamp" => &[Kind::Timestamp],
         _ => return Err(not_allowed()),

@@ -16,7 +16,7 @@ use super::variables::{infer_unset, infer_unset_arguments, read_for_call};
 use super::wide::inexact_operands;
 use super::{BoundCall, Effects, Origin, Scopes};
 use crate::ir::{Expr, Op, is_changing_number};
-use crate::syntax::{Call, tree as ast};
+use crate::syntax::tree as ast;
 
 /// Functions whose result may differ between two calls in one statement.
 const VOLATILE: [&str; 4] = ["rand", "uuid", "sysdate", "random_bytes"];
@@ -51,7 +51,6 @@ impl Typer<'_> {
             .map(|arg| Argument { ty: arg.ty.clone(), constant: known_value(name, arg, self.cx) });
         let function = Function::resolve(name, &arguments.collect::<Vec<_>>(), self.cx)?;
         let ty = function.ty.clone();
-        self.effects.calls.extend(dependent_call(name, &args));
         if let ("-", [operand]) = (name, &args[..])
             && let Some(number) = operand.as_constant().filter(|_| operand.ty.is_numeric())
         {
@@ -167,20 +166,5 @@ impl Typer<'_> {
         if self.effects.log.is_some() {
             self.record(name, [value, &Expr::slot(0, to.clone())]);
         }
-    }
-}
-
-/// Returns the kind of a call, if its arguments alone do not decide its result.
-pub(crate) fn dependent_call(name: &str, args: &[Expr]) -> Option<Call> {
-    let is_week = |unit: &str| unit.eq_ignore_ascii_case("week");
-    match (name, args) {
-        ("/" | "avg", _) => Some(Call::Division),
-        ("week", [_]) => Some(Call::Week),
-        ("extract", [unit, _]) if unit.as_constant()?.as_str().is_some_and(is_week) => {
-            Some(Call::Week)
-        }
-        ("group_concat", _) => Some(Call::GroupConcat),
-        ("json_arrayagg", _) => Some(Call::JsonArrayAgg),
-        _ => None,
     }
 }

@@ -27,7 +27,7 @@ use crate::syntax::tree::{self as ast, Path};
 use crate::write::{
     Assignment, ChangePlan, ChangeTarget, InsertPlan, NewRows, OnDuplicate, TableWriter, Upsert,
 };
-use write_order::{Facts, updated};
+use write_order::Facts;
 
 /// A stored table that a statement writes.
 struct Written {
@@ -144,7 +144,6 @@ fn insert_rows<'a>(
             row.iter().zip(columns).map(|(value, &at)| binder.assigned(value, &target.table, at));
         bound.push(values.collect::<Result<Vec<_>>>()?);
     }
-    binder.bindings.effects.calls.extend(insert.bulk.iter().flat_map(|bulk| &bulk.calls));
     if let (Some(bulk), Some(_)) = (&insert.bulk, &binder.bindings.effects.log) {
         for chunk in bulk.chunks() {
             bulk_rows(chunk, bulk.mode, &target.table, columns, binder.cx, binder.bindings)?;
@@ -305,10 +304,6 @@ pub(crate) fn bind_change<'a>(binder: &mut Binder<'a>, change: &'a Change) -> Re
     });
     let mut targets = targets.collect::<Result<Vec<_>>>()?;
     let (joins, has_limit) = (from.sources().len() > 1, limit.is_some());
-    if joins && !deletes {
-        let hazards = joined_update::hazards(&from, targets.iter().map(updated));
-        binder.bindings.effects.calls.extend(hazards);
-    }
     let facts = Facts {
         deletes,
         has_limit,

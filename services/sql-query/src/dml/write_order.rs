@@ -6,12 +6,11 @@
 
 use sql_types::{Error, Result};
 
-use super::joined_update::{Updated, assigns_condition, hazards};
+use super::joined_update::{Updated, assignments_interfere, assigns_condition};
 use crate::ir::{Expr, Joined, Member, Slot, SourceKind, rejects_null};
 use crate::plan::Slots;
 use crate::programs::TriggerEvent;
 use crate::schema::{ReferentialAction, TableId};
-use crate::syntax::Call;
 use crate::write::ChangeTarget;
 
 /// What is known about the statement before it is planned.
@@ -63,10 +62,7 @@ impl Facts<'_> {
             let is_late = waits || is_repeated(target) || !may_lead(from, target.first);
             let must_wait = match self.deletes {
                 true => is_protected,
-                false => {
-                    let is_exempt = |it: &Expr| is_lookup(from, target.first, it);
-                    has_several && assigns_condition(from, updated(target), &is_exempt)
-                }
+                false => has_several && assigns_condition(from, updated(target)),
             };
             let is_needed = is_observed || self.meets_own_cascades(target, from);
             target.may_interleave = is_needed && !is_late && !must_wait;
@@ -87,7 +83,7 @@ impl Facts<'_> {
         let is_fixed = targets.len() > 1 && leaders.count() == 1;
         let affect_each_other = || match self.deletes {
             true => targets.iter().any(|it| self.cascades_to_join(it) || restricts(it, targets)),
-            false => hazards(from, targets.iter().map(updated)).contains(&Call::AssignedValue),
+            false => assignments_interfere(&Vec::from_iter(targets.iter().map(updated))),
         };
         self.calls_functions
             || fires && (self.reads_variables || sources.len() > 1)
@@ -117,7 +113,7 @@ impl Facts<'_> {
     }
 }
 
-pub(super) fn updated(target: &ChangeTarget) -> Updated<'_> {
+fn updated(target: &ChangeTarget) -> Updated<'_> {
     (target.writer.table(), target.first, &target.assignments)
 }
 
@@ -130,16 +126,6 @@ fn may_lead(from: &Joined, slot: Slot) -> bool {
             member.owns(slot) && from.conditions.iter().any(|it| member.is_required_by(it))
         }
     })
-}
-
-/// Whether a condition equates a column with the start of an index of a table other than that at
-/// `first`. MySQL reads such a column once for its lookup, so it may be assigned at once.
-fn is_lookup(from: &Joined, first: Slot, condition: &Expr) -> bool {
-    let Some(("=", [a, b])) = condition.as_call() else { return false };
-    let (Some(a), Some(b)) = (a.as_slot(), b.as_slot()) else { return false };
-    let is_own =
-        |slot| from.sources().iter().any(|it| it.slots.start == first && it.slots.contains(&slot));
-    [a, b].into_iter().any(|slot| !is_own(slot) && from.leads_index(slot))
 }
 
 /// Whether the rows of another target keep those of `parent` from being deleted.

@@ -78,7 +78,7 @@ pub struct Plan {
     explain: Option<(Explain, Vec<ResultColumn>)>,
     slot_count: usize,
     usage: Usage,
-    /// The calls whose results the rows alone do not decide.
+    /// The aggregates that depend on the order of rows.
     calls: BTreeSet<Call>,
     calls_functions: bool,
     is_plain_query: bool,

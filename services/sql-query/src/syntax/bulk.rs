@@ -4,14 +4,12 @@
 //! first two rows are parsed with the statement. The others stay text, and are parsed and bound a
 //! few at a time while the statement runs.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use resources::memory::{self, Charge};
 use sql_types::work::spend;
 use sql_types::{Aggregate, Charset, Function, Result, SqlMode};
 
-use super::Call;
 use super::lexer::{Tokens, tokens};
 use super::token::{Token, bare_word, byte_range, is_word};
 
@@ -42,8 +40,6 @@ pub(crate) struct BulkRows {
     pub place: Range<usize>,
     pub count: usize,
     pub mode: SqlMode,
-    /// The calls in the rows whose results may depend on settings.
-    pub calls: BTreeSet<Call>,
     _charge: Charge,
 }
 
@@ -76,8 +72,7 @@ impl BulkRows {
         }
         let Some(count @ 1..) = count.checked_sub(PARSED_ROWS) else { return Ok(None) };
         let _charge = memory::charge(place.end)?;
-        let (text, calls) = (sql[..place.end].to_vec(), words.calls);
-        Ok(Some(BulkRows { text, chunks, place, count, mode, calls, _charge }))
+        Ok(Some(BulkRows { text: sql[..place.end].to_vec(), chunks, place, count, mode, _charge }))
     }
 
     pub fn chunks(&self) -> impl Iterator<Item = &[u8]> {
@@ -128,7 +123,6 @@ fn simple_row(tokens: &mut Tokens, words: &mut Words) -> Option<(Range<usize>, u
                 depth -= 1;
             }
             Token::Comma => width += usize::from(depth == 0),
-            Token::Div => drop(words.calls.insert(Call::Division)),
             Token::Placeholder(_) | Token::Period | Token::SemiColon | Token::LBrace => {
                 return None;
             }
@@ -151,7 +145,6 @@ struct Words {
     /// How many intervals still lack their unit, and how many CASE their END.
     intervals: usize,
     cases: usize,
-    calls: BTreeSet<Call>,
 }
 
 impl Words {
@@ -174,7 +167,6 @@ impl Words {
         } else if self.intervals > 0 && !is_call && is_one_of(&super::calls::UNITS) {
             self.intervals -= 1;
         } else if is_call && !is_one_of(&KEYWORDS) {
-            self.calls.extend(is_one_of(&["WEEK"]).then_some(Call::Week));
             return is_one_of(&SPECIAL_FUNCTIONS)
                 || Function::exists(word) && !Aggregate::exists(&word.to_ascii_lowercase());
         } else if is_string(following) && !is_one_of(&KEYWORDS) {

@@ -36,22 +36,13 @@ pub use transcode::{ascii_outline, transcode};
 /// How deep parentheses and expressions may nest. Chains of AND or OR count as one level.
 pub(crate) const DEPTH_MAX: usize = 256;
 
-/// A call whose result depends on a setting of the session, or on the order of rows.
+/// An aggregate whose result depends on the order of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Call {
-    /// `/` or AVG, which use `div_precision_increment`.
-    Division,
-    /// WEEK without a mode or EXTRACT of a week, which use `default_week_format` in MySQL.
-    Week,
-    /// GROUP_CONCAT, which uses `group_concat_max_len` and the order of rows.
+    /// GROUP_CONCAT.
     GroupConcat,
-    /// JSON_ARRAYAGG, which uses the order of rows.
+    /// JSON_ARRAYAGG.
     JsonArrayAgg,
-    /// A value in an UPDATE of a join that reads what another assignment changes. MySQL gives it
-    /// the old or the new value, depending on the order in which it joins the tables.
-    AssignedValue,
-    /// A join condition that reads what an UPDATE of several tables changes.
-    AssignedCondition,
 }
 
 /// Returns MySQL's error 1064 for a fault at `offset` in `sql`.

@@ -9,8 +9,8 @@ use crate::functions::{bit_pattern, combine_bytes, json_name, json_value};
 use crate::geometry::no_geojson;
 use crate::types::common_collation;
 use crate::work::{Meter, spend};
-use crate::{Coercibility, Comparator, Context, Decimal, Error, Json, Kind, Result, Type, Value};
 use crate::{Collation, convert};
+use crate::{Comparator, Context, Decimal, Error, Json, Kind, Result, Type, Value};
 use std::cmp::Ordering;
 
 /// An aggregate function whose argument types are known.
@@ -95,7 +95,7 @@ impl Aggregate {
     pub fn resolve(name: &str, arguments: &[Type], cx: &Context) -> Result<Aggregate> {
         let name = name.to_ascii_lowercase();
         let is_spatial = arguments.iter().any(Type::is_spatial);
-        let (mut ty, empty) = match (name.as_str(), arguments) {
+        let (ty, empty) = match (name.as_str(), arguments) {
             ("json_arrayagg" | "json_objectagg", _) if is_spatial => return Err(no_geojson()),
             (other, _) if is_spatial && !matches!(other, "count" | "group_concat") => {
                 return Err(Error::wrong_arguments(other));
@@ -142,10 +142,7 @@ impl Aggregate {
             }
             _ => return Err(Error::syntax(format!("wrong number of arguments for {name}"))),
         };
-        if !ty.is_string() {
-            ty.coercibility = Coercibility::Numeric;
-        }
-        Ok(Aggregate { ty, empty })
+        Ok(Aggregate { ty: ty.computed(), empty })
     }
 
     /// An accumulator that has seen no rows.

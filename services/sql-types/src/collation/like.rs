@@ -89,12 +89,6 @@ impl Collation {
         Some(pattern[next..].iter().all(|byte| *byte == b'%'))
     }
 
-    /// Removes the first character of a text.
-    fn take<'a>(self, text: &mut &'a [u8]) -> Option<&'a [u8]> {
-        let length = (!text.is_empty()).then(|| self.first_length(text))?;
-        text.split_off(..length)
-    }
-
     fn is_same_character(self, a: &[u8], b: &[u8]) -> Result<bool> {
         let scheme = self.scheme();
         match (scheme.ascii(a[0]), scheme.ascii(b[0])) {

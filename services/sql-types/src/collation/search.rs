@@ -44,10 +44,7 @@ impl Collation {
 
     /// The characters of `text`, or its bytes under the binary collation.
     pub(crate) fn characters(self, mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
-        std::iter::from_fn(move || {
-            let length = (!text.is_empty()).then(|| self.first_length(text))?;
-            text.split_off(..length)
-        })
+        std::iter::from_fn(move || self.take(&mut text))
     }
 
     /// The number of characters in `text`.
@@ -64,6 +61,12 @@ impl Collation {
             return count.min(text.len());
         }
         self.characters(text).take(count).map(<[u8]>::len).sum()
+    }
+
+    /// Removes the first character of a text.
+    pub(super) fn take<'a>(self, text: &mut &'a [u8]) -> Option<&'a [u8]> {
+        let length = (!text.is_empty()).then(|| self.first_length(text))?;
+        text.split_off(..length)
     }
 
     pub(super) fn first_length(self, text: &[u8]) -> usize {

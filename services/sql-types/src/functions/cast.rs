@@ -8,7 +8,7 @@ use crate::time::parse::full_year;
 use crate::types::check_precision;
 use crate::value::hex;
 use crate::work::each_piece;
-use crate::{Charset, Coercibility, Collation, Context, Decimal, Declaration, Error, Kind, Result};
+use crate::{Charset, Collation, Context, Decimal, Declaration, Error, Kind, Result};
 use crate::{Json, SqlMode, Type, Value};
 use serde::{Deserialize, Serialize};
 
@@ -93,10 +93,7 @@ impl Function {
         let function =
             Function::bind(name, &definition, Origin::Cast(to), &[from.clone().into()], cx)?;
         ty.nullable |= from.nullable;
-        if !ty.is_string() {
-            ty.coercibility = Coercibility::Numeric;
-        }
-        Ok(Function { ty, ..function })
+        Ok(Function { ty: ty.computed(), ..function })
     }
 
     /// The same cast as `JSON_VALUE … RETURNING` does it: what does not fit becomes NULL.

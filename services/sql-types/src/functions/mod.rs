@@ -39,10 +39,11 @@ pub use cast::Cast;
 pub use encryption::BlockMode;
 
 use crate::work::{LARGE_BYTES, Meter, report, spend};
-use crate::{Coercibility, Collation, Comparator, Context, Error, Result, Type, Value};
+use crate::{Collation, Comparator, Context, Error, Result, Type, Value};
 use call::{Binding, Call};
 use portable::Origin;
 use resources::compute;
+use serde::{Deserialize, Serialize};
 use shortcut::Shortcut;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
@@ -210,20 +211,21 @@ impl Function {
         let mut binding = Binding { arguments, site, cx };
         let mut ty = (definition.result)(&mut binding)?;
         ty.nullable |= !definition.takes_null && binding.any_nullable();
-        if !ty.is_string() {
-            ty.coercibility = Coercibility::Numeric;
-        }
+        let ty = ty.computed();
         let deterministic = definition.volatile_up_to.is_none_or(|count| arguments.len() > count);
         Ok(Function { ty, deterministic, null_on_error: false, site: Arc::new(binding.site) })
     }
 }
 
 /// One use of a function in a statement.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Site {
+    #[serde(skip)]
     name: &'static str,
     origin: Origin,
+    #[serde(skip, default = "portable::no_body")]
     body: Body,
+    #[serde(skip)]
     shortcut: Option<Shortcut>,
     takes_null: bool,
     joins_from: Option<usize>,
@@ -235,6 +237,7 @@ struct Site {
     block_mode: BlockMode,
     /// For comparing the first argument with each of the others.
     comparators: Vec<Comparator>,
+    #[serde(skip)]
     memory: Mutex<Memory>,
 }
 

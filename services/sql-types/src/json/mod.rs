@@ -246,12 +246,8 @@ impl Json {
             Json::Double(double) => {
                 let text = crate::number::scientific_text(double.abs()).replace('.', "");
                 let (digits, exponent) = text.split_once('e').unwrap_or_default();
-                key::put_digits(
-                    *double < 0.0,
-                    digits.as_bytes(),
-                    exponent.parse().unwrap_or(0) + 1,
-                    out,
-                );
+                let exponent = exponent.parse().unwrap_or(0) + 1;
+                key::put_digits(*double < 0.0, digits.as_bytes(), exponent, out);
             }
             Json::String(text) => Collation::Binary.put_key(text.as_bytes(), out, meter)?,
             Json::Opaque(_, bytes) => Collation::Binary.put_key(bytes, out, meter)?,

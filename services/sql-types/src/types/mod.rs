@@ -370,6 +370,11 @@ impl Type {
         Ok(Type { coercibility: Coercibility::Explicit, ..ty })
     }
 
+    /// The same type for the result of an operation. Only a string keeps its coercibility.
+    pub(crate) fn computed(self) -> Type {
+        if self.is_string() { self } else { Type { coercibility: Coercibility::Numeric, ..self } }
+    }
+
     /// A computed integer of at most `digits` digits.
     pub(crate) fn integer(digits: u32, unsigned: bool) -> Type {
         Type { length: (digits + u32::from(!unsigned)).min(21), unsigned, ..Type::bigint() }

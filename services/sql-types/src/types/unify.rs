@@ -12,7 +12,7 @@ impl Type {
         let length = known.iter().map(|ty| ty.length).max().unwrap_or(0);
         let scale = known.iter().map(|ty| ty.scale).max().unwrap_or(0);
         let same_kind = all(&|ty| ty.kind == first.kind);
-        let mut ty = if same_kind && !first.is_string() && !first.is_numeric() {
+        let ty = if same_kind && !first.is_string() && !first.is_numeric() {
             Type { length, scale, ..Type::new(first.kind) }
         } else if all(&|ty| ty.is_numeric() || matches!(ty.kind, Kind::Year | Kind::Bit)) {
             common_number(&known, scale)
@@ -23,10 +23,7 @@ impl Type {
         } else {
             common_string(&known, operation)?
         };
-        if !ty.is_string() {
-            ty.coercibility = Coercibility::Numeric;
-        }
-        Ok(ty.with_nullable(types.iter().any(|ty| ty.nullable)))
+        Ok(ty.computed().with_nullable(types.iter().any(|ty| ty.nullable)))
     }
 }
 
