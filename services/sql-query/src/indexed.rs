@@ -22,6 +22,14 @@ pub(crate) fn entry_context(cx: &Context) -> Context {
     Context::new(cx.now_micros, 0)
 }
 
+/// Returns the context in which the expressions of a table are bound. What they mean must not
+/// depend on the session that evaluates them.
+pub(crate) fn neutral(cx: &Context) -> Context {
+    let mut neutral = Context::new(cx.now_micros, 0);
+    neutral.zone = cx.zone.clone();
+    neutral
+}
+
 /// Returns whether a session computes every virtual column as [`entry_context`] does.
 pub(crate) fn has_default_settings(cx: &Context) -> bool {
     cx.zone.is_utc()

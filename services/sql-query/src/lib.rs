@@ -14,10 +14,14 @@
 //! | `write`, `dml` | change rows and index entries, and bind the statements that do so |
 //! | `statement`, [`partition`] | are the entry points, with EXPLAIN |
 //!
-//! A new **function** is one entry in a table of `sql_types` (`src/functions`), and needs
-//! `bind/call.rs` only if it skips arguments or has other special rules. A new **join operator** is
-//! a variant in `ir/operator.rs`, which `plan/steps.rs` estimates, `plan/join.rs` builds, `open` in
-//! `exec/mod.rs` gives a cursor, and `statement/explain.rs` describes.
+//! A new **function** is one entry in a table of `sql_types` (`src/functions`). It needs this crate
+//! only for special rules: `syntax/calls.rs` for a syntax of its own, `bind/call.rs` if it skips
+//! arguments, `bind/typer.rs` if it is volatile within a statement, and `bind/coercion.rs` to list
+//! the arguments that it reads as integers or texts.
+//!
+//! A new **join operator** is a variant in `ir/operator.rs`, which `plan/steps.rs` estimates,
+//! `plan/join.rs` builds and `plan/work.rs` sums up. `open` in `exec/mod.rs` gives it a cursor like
+//! that in `exec/join.rs`, and `statement/explain.rs` describes it.
 //!
 //! Operators do not pass rows to each other. A running statement has one array of *slots*, and
 //! every column of every table reference has its own slot. A scan writes the current row into its

@@ -56,8 +56,8 @@ pub fn encode_into<'a>(columns: impl IntoIterator<Item = (u32, &'a Value)>, out:
     }
 }
 
-/// Decodes the columns of a list, which has their ids in ascending order, each with a slot of
-/// `out`. Other slots keep their values. It stops when it has found all, and returns whether it has.
+/// Decodes the `wanted` columns, whose ids ascend, each into its slot of `out`. Other slots keep
+/// their values. It stops when it has found all of them, and returns whether it has.
 pub fn decode_listed(bytes: &Bytes, wanted: &[(u32, usize)], out: &mut [Value]) -> Result<bool> {
     let mut reader = Reader::new(bytes);
     reader.listed(wanted, out).ok_or_else(|| reader.damaged())

@@ -7,8 +7,7 @@ use super::convertible::convertible;
 use super::select::position;
 use crate::ir::{AggregateCall, Expr, Slot, SortKey, all_same};
 use crate::plan::Slots;
-use crate::syntax::Call;
-use crate::syntax::tree as ast;
+use crate::syntax::{Call, tree as ast};
 use crate::values::literal_value;
 
 /// The aggregates of one query.
@@ -43,7 +42,6 @@ impl Aggregates {
 
 impl<'a> Binder<'a> {
     pub(super) fn aggregate(&mut self, call: &'a ast::Call) -> Result<Expr> {
-        let invalid = || Error::new(1111, "Invalid use of group function");
         let before: Vec<usize> = self.scopes.0.iter().map(|scope| scope.references).collect();
         let resolved = self.bindings.resolved.len();
         let nested = std::mem::replace(&mut self.scope().aggregates.is_inside, true);
@@ -57,7 +55,7 @@ impl<'a> Binder<'a> {
         let owner = read.filter(|&depth| self.scopes.0[depth].clause.allows_aggregates());
         let scope = &mut self.scopes.0[owner.unwrap_or(innermost)];
         if !scope.clause.allows_aggregates() || scope.aggregates.is_inside {
-            return Err(invalid());
+            return Err(Error::new(1111, "Invalid use of group function"));
         }
         let ty = call.aggregate.ty.clone();
         let result = Expr::slot(scope.aggregates.add(call, &mut self.bindings.slots), ty);

@@ -8,8 +8,7 @@ use super::expression::{column_path, without_json, wrong_width};
 use super::programs::stored_call;
 use super::scope::Field;
 use crate::ir::{Expr, Op};
-use crate::schema::ColumnDefault;
-use crate::schema::TableName;
+use crate::schema::{ColumnDefault, TableName};
 use crate::syntax::tree as ast;
 
 impl<'a> Binder<'a> {

@@ -4,10 +4,10 @@
 //! planned as soon as they are bound. Simple derived tables and views are merged into the query
 //! that uses them, so that its conditions can use their indexes.
 //!
-//! [`Binder`] only walks the syntax tree: from `query` through `select`, `from`, `table`, `view` and
-//! `cte` to `expression`, and on through `call`, `aggregate`, `window` and `subquery`. Its parts own
-//! the state: [`Scopes`], [`Ctes`], [`Privileges`], [`Targets`] and [`Effects`]. Once the operands of
-//! an operation are bound, [`Typer`] applies MySQL's rules for types and builds the expression.
+//! [`Binder`] only walks the syntax tree: from `query` through `select`, `from`, `table`, `view`
+//! and `cte` to `expression`, and on through `call`, `aggregate`, `window` and `subquery`. Its
+//! parts own the state: [`Scopes`], [`Ctes`], [`Privileges`], [`Targets`] and [`Effects`]. Once the
+//! operands of an operation are bound, [`Typer`] applies MySQL's rules for types and builds it.
 
 mod aggregate;
 pub(crate) mod assignment;

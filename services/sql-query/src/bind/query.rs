@@ -10,8 +10,7 @@ use super::table::as_column;
 use crate::ir::{
     Block, Branch, Expr, Item, Joined, Node, Operator, Rows, SetOperation, Slot, Source, SourceKind,
 };
-use crate::plan::Slots;
-use crate::plan::plan_block;
+use crate::plan::{Slots, plan_block};
 use crate::syntax::rewrite::Edit;
 use crate::syntax::too_deep;
 use crate::syntax::tree::{self as ast, Operand, QueryBody, SetOperator};

@@ -11,7 +11,7 @@ use super::forms::FormCheck;
 use super::scope::{Clause, Scope};
 use super::table::table_fields;
 use super::{Binder, Bindings, BoundCall, Text};
-use crate::indexed::{may_differ, outside_utc};
+use crate::indexed::{may_differ, neutral, outside_utc};
 use crate::ir::{Expr, Op, slots_of};
 use crate::schema::Table;
 use crate::syntax::statement::parse_expression;
@@ -90,13 +90,6 @@ fn bind(
     let mut binder = row_binder(table, &neutral, bindings);
     binder.origin.text = text;
     binder.expression(&syntax)
-}
-
-/// What an expression means must not depend on the session that evaluates it.
-pub(crate) fn neutral(cx: &Context) -> Context {
-    let mut neutral = Context::new(cx.now_micros, 0);
-    neutral.zone = cx.zone.clone();
-    neutral
 }
 
 fn row_binder<'a>(table: &Arc<Table>, cx: &'a Context, bindings: &'a mut Bindings) -> Binder<'a> {

@@ -8,7 +8,7 @@ use super::expression::{without_labels, wrong_width};
 use super::{Binder, Dependencies};
 use crate::ir::{
     Alternatives, Block, CacheId, Comparison, Expr, Item, Joinable, Limit, Membership, Op,
-    SourceKind, Subquery,
+    Operator, SourceKind, Subquery, slots_of,
 };
 use crate::plan::plan_block;
 use crate::syntax::tree::{self as ast, Factor, QueryBody};
@@ -110,7 +110,7 @@ impl<'a> Binder<'a> {
         mut block: Block,
         mut dependencies: Dependencies,
     ) -> Result<Expr> {
-        dependencies.outer.extend(crate::ir::slots_of(&left));
+        dependencies.outer.extend(slots_of(&left));
         for (value, item) in left.into_iter().zip(&block.items) {
             block.from.conditions.push(self.typer().function("=", vec![item.expr.clone(), value])?);
         }
@@ -143,7 +143,7 @@ impl<'a> Binder<'a> {
 /// Returns whether a subquery without tables has no clause, and only an expression that calls a
 /// stored function. Its result must not be kept for later rows.
 fn is_one_call(subquery: &Subquery) -> bool {
-    matches!(subquery.rows.node.operator, crate::ir::Operator::Values { ref rows, .. } if rows.len() == 1)
+    matches!(subquery.rows.node.operator, Operator::Values { ref rows, .. } if rows.len() == 1)
         && matches!(&subquery.rows.outputs[..], [only] if only.calls_function())
 }
 

@@ -1,7 +1,7 @@
 //! Builds functions, casts and conditionals from operands that are already bound.
 //!
-//! MySQL has many rules by which an operand is converted before an operation reads it. Each kind has
-//! a file of plain functions, and [`Typer::function`] lists them in the order in which they apply.
+//! MySQL has many rules by which an operand is converted before an operation reads it. Each kind
+//! has a file of plain functions, and [`Typer::function`] applies them in order.
 
 use sql_types::{Argument, Cast, Charset, Context, Error, Function, Kind, Result, SqlMode, Type};
 

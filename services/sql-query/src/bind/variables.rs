@@ -11,8 +11,7 @@ use sql_types::{Coercibility, Collation, Context, Kind, Result, Type};
 use super::coercion::text_arguments;
 use super::expression::without_labels;
 use super::{Effects, parameter_type};
-use crate::ir::CacheId;
-use crate::ir::{Expr, Op, is_changing_number};
+use crate::ir::{CacheId, Expr, Op, is_changing_number};
 use crate::session::{Session, VariableScope};
 use crate::values::variable_type;
 

@@ -10,8 +10,7 @@ use super::Run;
 use super::ranges::Span;
 use super::scan::Found;
 use crate::errors::store_error;
-use crate::ir::Expr;
-use crate::ir::Scan;
+use crate::ir::{Expr, Scan};
 use crate::layout::PRIMARY;
 use crate::topics::NEXT_OFFSET;
 
@@ -25,17 +24,13 @@ pub(super) async fn refuse_outdated(scan: &Scan, spans: &[Span], run: &mut Run<'
     }
     for span in spans {
         let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);
-        while let page = rows.next_page().await.map_err(store_error)?
-            && !page.is_empty()
-        {
-            for (key, data) in page {
-                run.pause().await?;
-                Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
-                if let Some(error) = outdated(scan, run).await?
-                    && key_matches(scan, run).await?
-                {
-                    return Err(error);
-                }
+        while let Some((key, data)) = rows.next().await.map_err(store_error)? {
+            run.pause().await?;
+            Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
+            if let Some(error) = outdated(scan, run).await?
+                && key_matches(scan, run).await?
+            {
+                return Err(error);
             }
         }
     }

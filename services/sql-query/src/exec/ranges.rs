@@ -219,17 +219,13 @@ impl OwnGroups {
         for span in spans {
             let range = span.range.clone();
             let mut rows = run.transaction.scan(range, Direction::Forward, View::Newest);
-            while let page = rows.next_page().await.map_err(store_error)?
-                && !page.is_empty()
-            {
-                for (key, data) in page {
-                    run.pause().await?;
-                    run.rows_examined += 1;
-                    Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
-                    if last.as_str() != run.slots[scan.first].as_str() {
-                        last = run.slots[scan.first].clone();
-                        self.add(scan, &last, run).await?;
-                    }
+            while let Some((key, data)) = rows.next().await.map_err(store_error)? {
+                run.pause().await?;
+                run.rows_examined += 1;
+                Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
+                if last.as_str() != run.slots[scan.first].as_str() {
+                    last = run.slots[scan.first].clone();
+                    self.add(scan, &last, run).await?;
                 }
             }
         }

@@ -232,13 +232,8 @@ pub(super) fn plain_date(text: &str) -> Option<DateTime> {
     } else if forms[0].starts_with(text) {
         return Some(DateTime::default());
     }
-    match sql_types::store(
-        text.into(),
-        &Type::datetime(6),
-        "",
-        1,
-        &Context::default().quiet_and_strict(),
-    ) {
+    let strict = Context::default().quiet_and_strict();
+    match sql_types::store(text.into(), &Type::datetime(6), "", 1, &strict) {
         Ok(Value::DateTime(time)) => Some(time),
         _ => None,
     }

@@ -21,7 +21,7 @@ mod terms;
 
 use sql_types::{Context, Error, Result, SqlMode, Type, Value};
 
-use crate::bind::row::neutral;
+use crate::indexed::neutral;
 use crate::schema::{Column, ColumnDefault, IndexId, Table};
 use crate::syntax::statement::{
     Action, Body, Change, Insert, InsertSource, parse_expression, parse_rows,
@@ -207,9 +207,7 @@ impl<'a> Inputs<'a> {
 
     /// The generated columns and the defaults that a write computes follow the same rules.
     fn definitions(self, table: &Table, takes_defaults: bool) -> Checked<()> {
-        // Such an expression is bound without the session's mode and collation.
-        let neutral = neutral(self.cx);
-        let inputs = Inputs { cx: &neutral, ..self };
+        let inputs = Inputs { cx: &neutral(self.cx), ..self };
         for column in &table.columns {
             let (sql, row) = match (&column.generated, &column.default) {
                 (Some(generated), _) => (&generated.expression, Some(table)),
@@ -218,7 +216,7 @@ impl<'a> Inputs<'a> {
             };
             let expr = parse_expression(sql.as_bytes(), SqlMode::default())?;
             let term = inputs.scope(row, Readable::All).term(&expr);
-            match term.and_then(|term| conversions::store(&term, column, &neutral)) {
+            match term.and_then(|term| conversions::store(&term, column, inputs.cx)) {
                 Err(Refusal::DependsOn(reason)) => {
                     return refuse(format!("{reason} in the column {}", column.name));
                 }

@@ -14,7 +14,7 @@ pub(super) fn are_alike(a: &Type, b: &Type) -> bool {
     let is_exact = |ty: &Type| ty.is_integer() || ty.kind == Kind::Decimal;
     let is_string = |ty: &Type| ty.is_string() && ty.labels.is_none() && !ty.is_spatial();
     if is_string(a) && is_string(b) {
-        return a.collation == b.collation && comparator(a, b) == Some(Comparator::of(a));
+        return a.collation == b.collation && Comparator::new(a, b).ok() == Some(Comparator::of(a));
     }
     (is_exact(a) && is_exact(b)) || (a.has_date() && a.kind == b.kind)
 }
@@ -23,10 +23,6 @@ pub(super) fn are_alike(a: &Type, b: &Type) -> bool {
 /// Two instants can have one local time, and so one key.
 pub(super) fn are_keys(a: &Type, b: &Type) -> bool {
     are_alike(a, b) && a.kind != Kind::Timestamp
-}
-
-fn comparator(a: &Type, b: &Type) -> Option<Comparator> {
-    Comparator::new(a, b).ok()
 }
 
 /// Returns the columns of `a = b`, if they are alike.
@@ -43,7 +39,7 @@ pub(super) fn tested(condition: &Expr) -> Option<&Expr> {
     let is_plain = |value: &Expr| {
         !value.waits
             && value.is_fixed()
-            && (!column.ty.is_string() || comparator(&column.ty, &value.ty) == own)
+            && (!column.ty.is_string() || Comparator::new(&column.ty, &value.ty).ok() == own)
     };
     let is_column = column.as_slot().is_some() && are_alike(&column.ty, &column.ty);
     (is_column && values.iter().all(is_plain)).then_some(column)
@@ -72,8 +68,9 @@ pub(super) fn only_tests(condition: &Expr) -> bool {
 /// Applies a test to `other`, which is known to equal its column.
 pub(super) fn restated(test: &Expr, other: &Expr) -> Option<Expr> {
     let (column, values) = operands(test)?;
-    let compares_alike =
-        |value: &Expr| comparator(&column.ty, &value.ty) == comparator(&other.ty, &value.ty);
+    let compares_alike = |value: &Expr| {
+        Comparator::new(&column.ty, &value.ty).ok() == Comparator::new(&other.ty, &value.ty).ok()
+    };
     (are_alike(&column.ty, &other.ty) && values.iter().all(compares_alike))
         .then(|| test.rewrite(&mut |part| part.as_slot().map(|_| other.clone())))
 }

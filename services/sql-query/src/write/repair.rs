@@ -27,15 +27,14 @@ impl TableWriter {
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
             let run = &mut Run::new(environment, &[], 0);
-            let (transaction, entries) =
-                (run.transaction, self.entries_after(index, after, limit, run).await?);
+            let entries = self.entries_after(index, after, limit, run).await?;
             let last = entries.last().map(|(key, _)| key.clone());
             let suspects = self.stale_among(index, entries, View::Snapshot, run).await?;
             if suspects.is_empty() {
                 return Ok(last);
             }
             // A writer that gives a row one of these keys must lock it too.
-            let wait = Wait::For(run.settings.lock_wait);
+            let (transaction, wait) = (run.transaction, Wait::For(run.settings.lock_wait));
             transaction.lock(&suspects, Mode::Exclusive, wait).await.map_err(store_error)?;
             let entries = newest(transaction, suspects).await?;
             for key in self.stale_among(index, entries, View::Newest, run).await? {
@@ -73,12 +72,11 @@ impl TableWriter {
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
             let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
-            let (transaction, keys) =
-                (run.transaction, self.unindexed(self.position_of(index)?, rows, run).await?);
+            let keys = self.unindexed(self.position_of(index)?, rows, run).await?;
             if keys.is_empty() {
                 return Ok(Vec::new());
             }
-            let wait = Wait::For(run.settings.lock_wait);
+            let (transaction, wait) = (run.transaction, Wait::For(run.settings.lock_wait));
             transaction.lock(&keys, Mode::Shared, wait).await.map_err(store_error)?;
             let existing = newest(transaction, keys).await?;
             existing.into_iter().map(|(key, data)| target.decode(key, &data, run)).collect()
