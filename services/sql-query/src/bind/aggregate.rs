@@ -3,10 +3,11 @@
 use sql_types::{Aggregate, Error, Result, Type, Value};
 
 use super::Binder;
+use super::convertible::convertible;
 use super::select::position;
 use crate::ir::{AggregateCall, Expr, Slot, SortKey, all_same};
 use crate::plan::Slots;
-use crate::syntax::tree as ast;
+use crate::syntax::{Call, tree as ast};
 use crate::values::literal_value;
 
 /// The aggregates of one query.
@@ -41,7 +42,6 @@ impl Aggregates {
 
 impl<'a> Binder<'a> {
     pub(super) fn aggregate(&mut self, call: &'a ast::Call) -> Result<Expr> {
-        let invalid = || Error::new(1111, "Invalid use of group function");
         let before: Vec<usize> = self.scopes.0.iter().map(|scope| scope.references).collect();
         let resolved = self.bindings.resolved.len();
         let nested = std::mem::replace(&mut self.scope().aggregates.is_inside, true);
@@ -55,7 +55,7 @@ impl<'a> Binder<'a> {
         let owner = read.filter(|&depth| self.scopes.0[depth].clause.allows_aggregates());
         let scope = &mut self.scopes.0[owner.unwrap_or(innermost)];
         if !scope.clause.allows_aggregates() || scope.aggregates.is_inside {
-            return Err(invalid());
+            return Err(Error::new(1111, "Invalid use of group function"));
         }
         let ty = call.aggregate.ty.clone();
         let result = Expr::slot(scope.aggregates.add(call, &mut self.bindings.slots), ty);
@@ -71,7 +71,7 @@ impl<'a> Binder<'a> {
     pub(super) fn aggregate_call(&mut self, call: &'a ast::Call) -> Result<AggregateCall> {
         let (name, distinct) = (call.name.to_string(), call.distinct);
         let mut args = self.expressions(&call.args)?;
-        self.record(&name, &args);
+        self.typer().record(&name, &args);
         if matches!(name.as_str(), "min" | "max" | "group_concat") {
             args = args.iter().map(|arg| arg.clone().converted(&arg.ty)).collect();
         }
@@ -81,13 +81,13 @@ impl<'a> Binder<'a> {
                 Some(at) => args[at].clone(),
                 None => self.expression(&key.expr)?,
             };
-            self.record("order", [&expr]);
+            self.typer().record("order", [&expr]);
             order.push(SortKey { expr, descending: key.descending });
         }
         if name == "group_concat" {
             let separator = call.separator.as_ref().map_or(Ok(Value::from(",")), literal_value)?;
-            args = self.convertible(&name, args)?;
-            args.push(self.constant(separator));
+            args = convertible(&name, args, &self.origin)?;
+            args.push(self.typer().constant(separator));
             args = super::charsets::unmix(&name, args)?;
         }
         let mut types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
@@ -98,7 +98,11 @@ impl<'a> Binder<'a> {
             types.truncate(1);
         }
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
-        self.bindings.usage.calls.extend(super::call::dependent_call(&name, &args));
+        self.bindings.effects.calls.extend(match &*name {
+            "group_concat" => Some(Call::GroupConcat),
+            "json_arrayagg" => Some(Call::JsonArrayAgg),
+            _ => None,
+        });
         let mut args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
         // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
         if !distinct && call.over.is_none() {

@@ -5,17 +5,15 @@
 
 use sql_types::{Context, Kind};
 
-use super::Binder;
 use crate::ir::{Comparison, Expr, Op};
 use crate::plan::selectivity::Known;
 
 /// These cost little, and depend on no setting but `sql_mode`.
 const FOLDED: [&str; 5] = ["+", "-", "*", "date_add", "date_sub"];
 
-impl Binder<'_> {
-    pub(super) fn simplified(&mut self, condition: Expr) -> Expr {
-        simplified(&condition, &mut self.bindings.slots.known).unwrap_or(condition)
-    }
+/// Appends the terms of a condition, without the parts that are known not to matter.
+pub(super) fn add_simplified(condition: Expr, known: &mut Known, terms: &mut Vec<Expr>) {
+    simplified(&condition, known).unwrap_or(condition).split_into(terms);
 }
 
 /// Returns a condition that holds for the same rows, if there is a simpler one.
@@ -79,11 +77,7 @@ fn chosen<'e>(expr: &'e Expr, known: &mut Known) -> Option<&'e Expr> {
 }
 
 fn with_args(expr: &Expr, change: impl FnMut(&Expr) -> Option<Expr>) -> Option<Expr> {
-    let changed = Vec::from_iter(expr.args.iter().map(change));
-    changed.iter().any(Option::is_some).then(|| {
-        let args = changed.into_iter().zip(&expr.args).map(|(new, old)| new.unwrap_or(old.clone()));
-        Expr::with_volatility(expr.op.clone(), args.collect(), expr.ty.clone(), expr.volatile)
-    })
+    expr.with_args(expr.args.iter().map(change).collect())
 }
 
 /// Folds the operands of a comparison. What warns or fails is left for the statement's run.
@@ -98,10 +92,9 @@ pub(super) fn fold_operands(condition: Expr, cx: &Context) -> Expr {
         let is_number_or_date = operand.ty.is_numeric() || operand.ty.has_date();
         let value = operand.computed(|call, _| is_folded(call) && !has_time(call), &quiet);
         let value = value.filter(|_| is_number_or_date && quiet.warning_count() == 0);
-        value.map_or_else(|| operand.clone(), |value| Expr::constant(value, operand.ty.clone()))
+        value.map(|value| Expr::constant(value, operand.ty.clone()))
     };
-    let args = condition.args.iter().map(fold).collect();
-    Expr::with_volatility(condition.op.clone(), args, condition.ty.clone(), condition.volatile)
+    with_args(&condition, fold).unwrap_or(condition)
 }
 
 fn is_folded(part: &Expr) -> bool {

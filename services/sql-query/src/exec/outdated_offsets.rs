@@ -10,7 +10,7 @@ use super::Run;
 use super::ranges::Span;
 use super::scan::Found;
 use crate::errors::store_error;
-use crate::ir::Scan;
+use crate::ir::{Expr, Scan};
 use crate::layout::PRIMARY;
 use crate::topics::NEXT_OFFSET;
 
@@ -24,17 +24,13 @@ pub(super) async fn refuse_outdated(scan: &Scan, spans: &[Span], run: &mut Run<'
     }
     for span in spans {
         let mut rows = run.transaction.scan(span.range.clone(), Direction::Forward, View::Newest);
-        while let page = rows.next_page().await.map_err(store_error)?
-            && !page.is_empty()
-        {
-            for (key, data) in page {
-                run.pause().await?;
-                Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
-                if let Some(error) = outdated(scan, run).await?
-                    && key_matches(scan, run).await?
-                {
-                    return Err(error);
-                }
+        while let Some((key, data)) = rows.next().await.map_err(store_error)? {
+            run.pause().await?;
+            Found::new(scan, PRIMARY, key, data)?.load(scan, run)?;
+            if let Some(error) = outdated(scan, run).await?
+                && key_matches(scan, run).await?
+            {
+                return Err(error);
             }
         }
     }
@@ -61,8 +57,7 @@ async fn outdated(scan: &Scan, run: &mut Run<'_>) -> Result<Option<Error>> {
 
 /// Whether the row in the slots meets the conditions that do not read its offset.
 async fn key_matches(scan: &Scan, run: &mut Run<'_>) -> Result<bool> {
-    let mut conditions = Vec::new();
-    scan.filter.iter().for_each(|filter| filter.split_into(&mut conditions));
+    let mut conditions = scan.filter.as_ref().map_or_else(Vec::new, Expr::conjuncts);
     conditions.retain(|it| !it.reads(|slot| slot == scan.first + NEXT_OFFSET));
     for condition in &conditions {
         if !run.holds(condition).await? {
