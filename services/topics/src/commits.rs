@@ -1,7 +1,7 @@
 //! What topics offer to SQL, whose transactions commit messages that enter their partition later.
 //!
 //! A message is [admitted](admit) while its statement can still fail. After the commit it is
-//! [appended](append) whatever the topic's configuration has become, or [held](hold_in) until it is
+//! [appended](crate::sender) whatever the topic's configuration has become, or [held](hold_in) until it is
 //! due.
 //!
 //! Each such batch carries a [`Stamp`] where other batches name their producer. The log does not
@@ -29,7 +29,7 @@ use crate::{Error, Partition, Record, Result, TopicType, Topics};
 use deleted::Stamped;
 use handle::Pending;
 use handle::db::Transaction;
-use handle::db::log::{self, Appended, Content, Read, Rejection};
+use handle::db::log::{Content, Read, Rejection};
 use std::ops::Range;
 
 /// The producer ids that are stamps. Kafka's ids count from 0, and those of other services lie above.
@@ -54,6 +54,12 @@ pub struct Admitted {
 }
 
 impl Stamp {
+    /// What a batch with this stamp has in place of its producer.
+    pub(crate) fn header(self) -> Producer {
+        let id = (STAMPS.start + self.timestamp).cast_signed();
+        Producer { id, epoch: 0, sequence: self.sequence.cast_signed() & i32::MAX }
+    }
+
     /// The stamp of a batch, if it has one.
     pub(crate) fn of(batch: &Batch) -> Option<Stamp> {
         let by = batch.producer().filter(|by| STAMPS.contains(&by.id.cast_unsigned()))?;
@@ -83,26 +89,6 @@ pub fn admit<'a>(
         };
         Box::pin(quota::charge(topics, to, what, batch.bytes().len() as u64)).await?;
         Ok(Admitted { batch, due_ms })
-    })
-}
-
-/// Appends admitted records as one batch of an idempotent producer.
-pub fn append<'a>(
-    topics: &'a Topics,
-    to: &'a Partition,
-    records: &'a [Record],
-    stamp: Stamp,
-    by: log::Producer,
-) -> Pending<'a, Result<Appended>> {
-    Box::pin(async move {
-        let id = (STAMPS.start + stamp.timestamp).cast_signed();
-        let stamp = Producer { id, epoch: 0, sequence: stamp.sequence.cast_signed() & i32::MAX };
-        let mut batch = Batch::encode(records, Compression::None).produced_by(stamp, false);
-        if to.topic().config.uses_append_time() {
-            batch = batch.with_timestamp(topics.now_ms().await? as i64, true);
-        }
-        let (count, time) = (batch.record_count(), Some(batch.max_timestamp_ms()));
-        to.send(&log::Append { body: batch.bytes().clone(), count, time, producer: Some(by) }).await
     })
 }
 

@@ -11,6 +11,7 @@
 //! | `partition` | producing to a partition and reading it |
 //! | `sequences` | producers that outlive the deletion of their topic |
 //! | `groups` | consumer groups and their offsets |
+//! | [`sender`] | exactly-once delivery of the messages that wait in rows |
 //! | [`held`] | delayed messages and half messages |
 //! | [`outbox`] | messages that commit with the rows of another service |
 //! | [`commits`] | messages that SQL transactions have committed |
@@ -51,6 +52,7 @@ mod quota;
 pub mod records;
 mod restore;
 mod rounds;
+pub mod sender;
 mod sequences;
 #[cfg(test)]
 mod tests;
@@ -67,11 +69,11 @@ pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};
 pub use partition::{Fetched, Partition};
 pub use records::Record;
-pub use rounds::Round;
 pub use timestamps::CENTURY_MS;
 pub use topics::Topics;
 
 use kit::{Context, Service, Started, Tab};
+use rounds::Round;
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {

@@ -93,26 +93,30 @@ impl Partition {
         batch: Batch,
         transaction: Option<u64>,
     ) -> Result<Appended> {
-        let batch = match self.topic.config.uses_append_time() {
-            true => batch.with_timestamp(self.topics.now_ms().await? as i64, true),
-            false => batch,
-        };
         let producer = batch.producer().map(|producer| log::Producer {
             id: producer.id as u64,
             epoch: producer.epoch as u16,
             sequence: producer.sequence as u32,
             transaction,
         });
-        let append = log::Append {
-            body: batch.bytes().clone(),
-            count: batch.record_count(),
-            time: Some(batch.max_timestamp_ms()),
-            producer,
-        };
+        let append = self.request(batch, producer).await?;
         match producer.filter(|_| self.topic.is_recreated) {
             Some(by) => Box::pin(sequences::append(&self.topics, self, by, append)).await,
             None => self.send(&append).await,
         }
+    }
+
+    /// What appends a batch. It gets the time of its append here, if the topic asks for that.
+    pub(crate) async fn request(
+        &self,
+        mut batch: Batch,
+        producer: Option<log::Producer>,
+    ) -> Result<log::Append> {
+        if self.topic.config.uses_append_time() {
+            batch = batch.with_timestamp(self.topics.now_ms().await? as i64, true);
+        }
+        let (count, time) = (batch.record_count(), Some(batch.max_timestamp_ms()));
+        Ok(log::Append { body: batch.bytes().clone(), count, time, producer })
     }
 
     pub(crate) async fn send(&self, append: &log::Append) -> Result<Appended> {

@@ -1,10 +1,8 @@
 //! Appends a changefeed's records to its topic, each exactly once.
 //!
-//! The publisher works in rounds. It first stores where the round ends in the stream of records,
-//! and then appends one batch to each partition as an idempotent producer. Whoever continues after
-//! a failure makes the same batches from the same stretch of the stream, with the same sequence
-//! numbers, so a partition that has its batch ignores the second. The row is replaced only by
-//! compare-and-set, so two publishers cannot begin different rounds.
+//! The publisher stores its [sender](topics::sender) with the stretch of the stream of records that
+//! the next round has. Whoever continues after a failure makes the same batches from that stretch.
+//! The row is replaced only by compare-and-set, so two publishers cannot begin different rounds.
 //!
 //! Where a schema change has not logged a table's rows, it publishes a [snapshot](super::snapshot)
 //! of that table between two rounds. The stream then lacks the table's changes up to that snapshot.
@@ -14,22 +12,20 @@ use super::reader::{Place, Reader};
 use super::snapshot::{ReadTables, Snapshot};
 use super::{BUCKET, Changefeed, Changefeeds, Covered, POLL, check_keys, restored, topic_error};
 use crate::{Identity, database_error, is_transient};
-use futures_util::future::join_all;
 use handle::db::log::{LogId, Rejection};
 use handle::db::{self, Version, Write};
 use kit::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use topics::{Record, Round, Topic};
+use topics::sender::{Admission, Sender};
+use topics::{Record, Topic};
 
 /// A round takes records up to this size, and at least one.
 pub const ROUND_BYTES: usize = 512 << 10;
-/// Kafka's sequence numbers wrap around after this one.
-const SEQUENCE_MAX: u32 = i32::MAX as u32;
 /// Each attempt at a snapshot may add a whole table to the topic.
 const SNAPSHOT_RETRY_PAUSE: Duration = Duration::from_secs(60);
 
@@ -39,17 +35,10 @@ pub struct Progress {
     /// Where it begins. All records before this place are in the topic.
     pub done: Place,
     until: Place,
-    producer: i64,
-    /// Only a snapshot has another than 0.
-    #[serde(skip)]
-    epoch: i16,
+    #[serde(flatten)]
+    pub sender: Sender,
     /// The topic's id, and the number of partitions that the round's records are spread over.
     topic: (String, u32),
-    /// For each partition, the sequence number of the round's first record.
-    sequences: BTreeMap<u32, u32>,
-    /// The partitions that have got their batch of the round from a restore.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    restored: BTreeSet<u32>,
 }
 
 struct Publisher<'a> {
@@ -60,8 +49,6 @@ struct Publisher<'a> {
     is_in_snapshot: bool,
 }
 
-type Batches = BTreeMap<u32, Vec<Record>>;
-
 impl Progress {
     pub fn at(transaction: u64) -> Progress {
         let start = Place { transaction, record: 0 };
@@ -71,37 +58,18 @@ impl Progress {
     /// That of a changefeed's snapshot with this number. Its first record goes to every partition,
     /// which then refuses the records of earlier snapshots whose publishers are still alive.
     pub fn of_snapshot(feed: &Changefeed, topic: &Topic) -> Progress {
-        let (generation, epoch) =
-            (feed.snapshots_begun >> 15, feed.snapshots_begun as i16 & i16::MAX);
-        let producer = Round::producer_id(feed.id).cast_signed() ^ generation as i64;
-        Progress { producer, epoch, topic: describe(topic), ..Progress::default() }
-    }
-
-    /// Where a publisher with this progress resumes.
-    pub fn resumption(self) -> kit::backup::Producer {
-        let id = self.producer.cast_unsigned();
-        kit::backup::Producer::Resuming { id, sequences: self.sequences }
+        let sender = Sender::of_series(feed.id, feed.snapshots_begun);
+        Progress { sender, topic: describe(topic), ..Progress::default() }
     }
 
     /// Goes on as a producer that the topic does not know yet.
     pub fn renew_producer(&mut self, feeds: &Changefeeds, topic: &Topic) {
-        self.producer = Round::producer_id(feeds.db.random()).cast_signed();
-        self.sequences.clear();
         // A round that some partitions have must keep its spread.
-        if self.restored.is_empty() || self.topic.0 != describe(topic).0 {
-            (self.topic, self.restored) = (describe(topic), BTreeSet::new());
+        if self.sender.has_restored() && self.topic.0 == describe(topic).0 {
+            self.sender.renew(&feeds.db);
+        } else {
+            (self.sender, self.topic) = (Sender::new(&feeds.db), describe(topic));
         }
-    }
-
-    /// Finds the partitions to which a restore has given their batch of the round.
-    async fn find_restored(&mut self, feeds: &Changefeeds, topic: &Topic) -> Result<()> {
-        for partition in 0..self.topic.1 {
-            let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
-            let round = Round { producer: self.producer.cast_unsigned(), sequence };
-            let found = round.is_restored(&feeds.db, LogId { set: topic.id, partition }).await;
-            self.restored.extend(found.map_err(topic_error)?.then_some(partition));
-        }
-        Ok(())
     }
 }
 
@@ -149,7 +117,9 @@ impl Publisher<'_> {
             restored::check(&feeds.topics, &feed.topic, identity, feed.next_transaction()).await?;
             // Restored logs know no producer. Some would accept the old one, and get the round twice.
             let mut restored = Changefeed { restores: identity.restores(), ..feed.clone() };
-            restored.progress.find_restored(feeds, &topic).await?;
+            let Progress { sender, topic: (_, partitions), .. } = &mut restored.progress;
+            let logs = (0..*partitions).map(|partition| LogId { set: topic.id, partition });
+            sender.find_restored(&feeds.db, &Vec::from_iter(logs)).await.map_err(topic_error)?;
             restored.progress.renew_producer(feeds, &topic);
             self.store(restored).await?;
         }
@@ -159,7 +129,7 @@ impl Publisher<'_> {
             let topic = feeds.topics.catalog().cached(&feed.topic).await.map_err(topic_error)?;
             check_keys(&topic, &feed.tables)?;
             let mut next = self.feed.progress.clone();
-            if !append(feeds, &self.feed.progress, &topic, records, &mut next.sequences).await? {
+            if !append(feeds, &mut next, &topic, records).await? {
                 // The topic was created again or restored, and has forgotten the producer.
                 next.renew_producer(feeds, &topic);
                 return self.continue_with(next, identity).await;
@@ -168,7 +138,6 @@ impl Publisher<'_> {
             (next.done, next.until) = (next.until, reader.place());
             // A round keeps the number of partitions that it began with.
             next.topic.1 = topic.partitions;
-            next.restored.clear();
             let mut feed = Changefeed { progress: next, error: None, ..self.feed.clone() };
             feed.snapshots.retain(|it| it.last >= feed.progress.done.transaction);
             records = match (read, reader.unrecorded.take()) {
@@ -219,20 +188,19 @@ impl Publisher<'_> {
     }
 }
 
-/// Appends a round, and advances `sequences`. Returns false if that needs a new
-/// producer. A publisher that was replaced gets false too, and then fails to store one.
+/// Appends a round, and advances the sender. Returns false if that needs a new producer. A publisher
+/// that was replaced gets false too, and then fails to store one.
 pub async fn append(
     feeds: &Changefeeds,
-    progress: &Progress,
+    progress: &mut Progress,
     topic: &Arc<Topic>,
     records: Vec<Record>,
-    sequences: &mut BTreeMap<u32, u32>,
 ) -> Result<bool> {
-    let Progress { producer, epoch, topic: (id, partitions), .. } = progress;
+    let Progress { sender, topic: (id, partitions), .. } = progress;
     if *id != describe(topic).0 {
         return Ok(false);
     }
-    let (mut spread, mut batches) = (Topic::clone(topic), Batches::new());
+    let (mut spread, mut batches) = (Topic::clone(topic), BTreeMap::<_, Vec<_>>::new());
     spread.partitions = *partitions;
     for mut record in records {
         // It must lie between the earlier and the later changes of every key.
@@ -246,24 +214,28 @@ pub async fn append(
         let partition = record.key.as_ref().map_or(0, |key| spread.partition_of(key));
         batches.entry(partition).or_default().push(record);
     }
-    batches.retain(|index, _| !progress.restored.contains(index));
-    let appends = batches.iter().map(|(index, records)| {
-        let next = sequences.entry(*index).or_default();
-        let round = Round { producer: producer.cast_unsigned(), sequence: *next };
-        *next = (*next + records.len() as u32) & SEQUENCE_MAX;
-        let batch = round.batch(*epoch, records);
-        async move { feeds.topics.partition(topic, *index)?.append(batch, None).await }
-    });
-    for result in join_all(Vec::from_iter(appends)).await {
-        match result {
-            Err(topics::Error::Rejected(Rejection::OutOfSequence { .. })) => return Ok(false),
-            Err(topics::Error::Rejected(Rejection::Fenced)) => return Err(Error::deadlock()),
-            result => result.map_err(topic_error)?,
-        };
+    let mut round = Vec::new();
+    for (index, records) in batches {
+        round.push((feeds.topics.partition(topic, index).map_err(topic_error)?, records));
     }
-    Ok(true)
+    match sender.send(&round, Admission::Now).await {
+        Err(topics::Error::Rejected(Rejection::Fenced)) => Err(Error::deadlock()),
+        next => Ok(next.map_err(topic_error)?.map(|next| *sender = next).is_some()),
+    }
 }
 
 fn describe(topic: &Topic) -> (String, u32) {
     (format!("{:x}", topic.id), topic.partitions)
+}
+
+#[cfg(test)]
+#[test]
+fn progress_has_the_fields_of_earlier_releases() {
+    let row = r#"{"done":{"transaction":4,"record":0},"until":{"transaction":6,"record":2},
+        "producer":4611686018427387911,"topic":["1f",12],"sequences":{"2":5,"11":9},"restored":[2]}"#;
+    for row in [row, &row.replace(r#","restored":[2]"#, "")] {
+        let progress: Progress = serde_json::from_str(row).unwrap();
+        let fields: serde_json::Value = serde_json::from_str(row).unwrap();
+        assert_eq!(serde_json::to_value(progress).unwrap(), fields);
+    }
 }

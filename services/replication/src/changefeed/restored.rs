@@ -1,6 +1,6 @@
 //! Keeps a restored topic in step with its tables.
 //!
-//! A backup keeps the batches of the [round](topics::Round) that its snapshot has begun, and leaves
+//! A backup keeps the batches of the [round](topics::sender) that its snapshot has begun, and leaves
 //! out all later ones.
 //! An earlier version did not, so its topic may have changes that the restored tables never had. No
 //! later record takes these back, and the changefeed stops.
@@ -18,7 +18,7 @@ const TAIL: u64 = 16;
 /// Where the changefeeds of a snapshot resume.
 pub fn producers(snapshot: &mut dyn Snapshot) -> std::result::Result<Vec<Producer>, Failed> {
     let resumption = |(_, row): kit::backup::Row| match crate::decode::<Changefeed>(&row) {
-        Ok(feed) => Ok(feed.progress.resumption()),
+        Ok(feed) => Ok(feed.progress.sender.resumption()),
         Err(error) => Err(Failed::new(Exit::No, error.message)),
     };
     snapshot.scan(&BUCKET, b"", usize::MAX)?.into_iter().map(resumption).collect()

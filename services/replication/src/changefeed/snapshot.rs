@@ -15,7 +15,6 @@ use futures_util::future::BoxFuture;
 use sql_query::StoredRow;
 use sql_query::schema::{Table, TableName};
 use sql_types::{Error, Result};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use topics::{Record, Topic};
 
@@ -40,7 +39,6 @@ pub struct Snapshot<'a> {
     time_ms: i64,
     has_earlier_records: bool,
     progress: Progress,
-    sequences: BTreeMap<u32, u32>,
     /// How many rows have been published.
     count: u64,
 }
@@ -86,7 +84,7 @@ impl<'a> Snapshot<'a> {
         topic: Arc<Topic>,
         tables: Vec<(String, Option<String>)>,
     ) -> Result<Snapshot<'a>> {
-        let (at, progress, sequences) = Default::default();
+        let (at, progress) = Default::default();
         Ok(Snapshot {
             identity: Identity::load(&feeds.store).await?,
             time_ms: feeds.db.time().await.map_err(database_error)?.as_millis() as i64,
@@ -99,7 +97,6 @@ impl<'a> Snapshot<'a> {
             topic,
             at,
             progress,
-            sequences,
         })
     }
 
@@ -167,14 +164,9 @@ impl<'a> Snapshot<'a> {
     async fn append(&mut self, records: &[Record]) -> Result<()> {
         let (feeds, mut attempt) = (self.feeds, 1);
         loop {
-            let mut next = self.sequences.clone();
-            match publisher::append(feeds, &self.progress, &self.topic, records.to_vec(), &mut next)
-                .await
+            match publisher::append(feeds, &mut self.progress, &self.topic, records.to_vec()).await
             {
-                Ok(true) => {
-                    self.sequences = next;
-                    return Ok(());
-                }
+                Ok(true) => return Ok(()),
                 Ok(false) => return Err(Error::new(1210, "The topic was replaced meanwhile")),
                 Err(error) if is_transient(&error) && attempt < ATTEMPTS => attempt += 1,
                 Err(error) => return Err(error),

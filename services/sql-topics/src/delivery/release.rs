@@ -1,6 +1,6 @@
 //! Appends the messages of a queue to its partition, each exactly once and in order.
 //!
-//! The queue is an idempotent producer whose sequence number is the count of its messages. Since a
+//! The queue is a [sender](topics::sender) whose sequence number is the count of its messages. Since a
 //! queue only grows at its end, a number always means the same message, whoever sends it and in
 //! whatever batch. So nothing needs to be stored before an append: a log that has got further
 //! refuses the batch and names the number that it expects, and the worker skips that many messages.
@@ -19,7 +19,7 @@
 use super::stored::{Cursor, decode_message};
 use super::worker::{Message, STEP_BYTES, Worker, overtaken, take_step};
 use futures_util::future::select;
-use handle::db::log::{LogId, Producer, Rejection};
+use handle::db::log::{LogId, Rejection};
 use handle::db::{self, Database, Transaction};
 use handle::locked;
 use sql_store::Position;
@@ -31,13 +31,11 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::Notify;
 use topics::commits::{self, Deleted, Stamp};
-use topics::{Error, Partition, Result, Round};
+use topics::sender::{Admission, Sender};
+use topics::{Error, Partition, Result};
 
 /// How long the cursor waits for further messages before it is stored, unless a reader needs it.
 const LINGER: Duration = Duration::from_millis(250);
-/// Sequence numbers wrap around at twice this. Nobody appends from here on, so a new producer can
-/// take over behind the batch that crosses it.
-const SEQUENCE_MAX: u32 = 1 << 30;
 /// No append begins later than this after the worker has last seen that it is not overtaken. A
 /// successor may have sent the same messages since, and the log may have forgotten that.
 const CHECK_LASTS: Duration = Duration::from_secs(3);
@@ -82,7 +80,7 @@ impl Release<'_> {
     async fn skip_deleted(&self, cursor: Cursor) -> Result<Cursor> {
         let deleted = Deleted::behind(self.worker.delivery.db(), self.log, &cursor).await?;
         let Some(Deleted { released, timestamp, .. }) = deleted else { return Ok(cursor) };
-        let count = (released - cursor.released).min(SEQUENCE_MAX.into()) as u32;
+        let count = (released - cursor.released).min(Sender::SEQUENCE_MAX.into()) as u32;
         self.skip(cursor, count, timestamp.min(self.worker.sent_until())).await
     }
 
@@ -111,7 +109,8 @@ impl Release<'_> {
             let (to, mut rest) = (self.worker.partition(self.log).await?, &page[..]);
             let bytes_max = to.topic().config.batch_bytes_max().min(STEP_BYTES);
             while !rest.is_empty() {
-                if cursor.sequence() >= SEQUENCE_MAX {
+                // Nobody appends from here on, so a new producer can take over at any such cursor.
+                if cursor.sequence() >= Sender::SEQUENCE_MAX {
                     cursor = self.store(cursor, Some(self.new_producer())).await?;
                 }
                 if self.worker.delivery.db().now() > deadline {
@@ -140,8 +139,8 @@ impl Release<'_> {
         }
         let next = at.after(messages);
         let stamp = Stamp { timestamp: next.last.timestamp, sequence: at.released as u32 };
-        let by = Producer { id: at.producer, epoch: 0, sequence: at.sequence(), transaction: None };
-        let append = commits::append(&self.worker.delivery.topics, to, &records, stamp, by);
+        let sender = Sender::resume(at.producer, to.index(), at.sequence());
+        let append = sender.append(to, &records, Admission::Stamped(stamp));
         let appended = in_time(self.worker.delivery.db(), append).await?;
         Ok(Cursor { offset: appended.offset + records.len() as u64, ..next })
     }
@@ -173,8 +172,8 @@ impl Release<'_> {
         let (inherited, mut furthest) = (first.timestamp..=self.worker.sent_until(), (0, 0));
         let visit = &mut |stamp: Stamp, count: u32| {
             let end = stamp.sequence.wrapping_add(count);
-            let distance = end.wrapping_sub(cursor.released as u32) % (2 * SEQUENCE_MAX);
-            if inherited.contains(&stamp.timestamp) && distance < SEQUENCE_MAX {
+            let distance = end.wrapping_sub(cursor.released as u32) % (2 * Sender::SEQUENCE_MAX);
+            if inherited.contains(&stamp.timestamp) && distance < Sender::SEQUENCE_MAX {
                 furthest = furthest.max((distance, stamp.timestamp));
             }
         };
@@ -258,7 +257,7 @@ impl Release<'_> {
     }
 
     fn new_producer(&self) -> u64 {
-        Round::producer_id(self.worker.delivery.db().random())
+        Sender::new(self.worker.delivery.db()).producer()
     }
 }
 

@@ -1,11 +1,11 @@
 //! Appends due messages to their partition, exactly once.
 //!
-//! Rows and logs share no transaction. So each partition has one *release row* with a producer id
-//! and a sequence number, and a release takes three steps:
+//! Each partition has one *release row* with a [sender](crate::sender), and a release takes three
+//! steps:
 //!
 //! 1. A transaction writes the list of messages into the release row. A recall fails now.
-//! 2. They are appended as one batch of that producer, with that sequence number.
-//! 3. A transaction deletes their timers and records, and advances the sequence number.
+//! 2. They are appended as that sender's next round.
+//! 3. A transaction deletes their timers and records, and stores the sender of the next round.
 //!
 //! The timers stay until the last step, so any node finds an interrupted release and repeats it
 //! from the second step. The log recognises the repeated batch. No step relies on a lease or a
@@ -14,20 +14,18 @@
 use super::rows::{self, BUCKET, Clock, Timer};
 use super::{Decision, Held, State, Waiting};
 use crate::catalog::{decode_row, encode_row};
+use crate::sender::{Admission, Sender};
 use crate::{Error, Partition, Result, Round};
 use bytes::Bytes;
 use handle::db::Transaction;
-use handle::db::log::Rejection;
 
 /// A batch takes more messages only while it stays below this size.
 const BATCH_BYTES: u32 = 512 << 10;
-/// A new producer takes over long before the sequence number would wrap.
-const SEQUENCE_MAX: u32 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Release {
-    pub producer: u64,
-    pub sequence: u32,
+    /// Names its batch, if it has one.
+    pub round: Round,
     pub batch: Vec<Timer>,
 }
 
@@ -69,7 +67,7 @@ impl Held {
     /// The producer whose id the next released batch of a partition will have, unless that is new.
     pub(crate) async fn releasing_producer(&self, of: &Partition) -> Result<Option<u64>> {
         let row = self.db().get(&BUCKET, key(of)).await?;
-        row.map(|row| Ok(Release::decode(row.value)?.producer)).transpose()
+        row.map(|row| Ok(Release::decode(row.value)?.round.producer)).transpose()
     }
 
     /// Begins a release of those timers that still exist, unless another one is under way.
@@ -83,7 +81,7 @@ impl Held {
             rows::check_restored(found.pop().flatten())?;
             let mut release = match found.pop().flatten() {
                 Some(row) => Release::decode(row)?,
-                None => self.new_producer(Vec::new()),
+                None => Release::new(&Sender::new(self.db()), to),
             };
             if !release.batch.is_empty() {
                 return Ok(Claim::Other(release));
@@ -114,8 +112,12 @@ impl Held {
     }
 
     async fn finish(&self, to: &Partition, release: &Release) -> Result<()> {
-        if release.round().is_restored(self.db(), to.id()).await? {
-            return self.replace(to, release, &self.new_producer(Vec::new())).await;
+        let (db, Round { producer, sequence }) = (self.db(), release.round);
+        let mut sender = Sender::resume(producer, to.index(), sequence);
+        let renewed = || Release::new(&Sender::new(db), to);
+        sender.find_restored(db, &[to.id()]).await?;
+        if sender.has_restored() {
+            return self.replace(to, release, &renewed()).await;
         }
         let Some(records) = rows::records(self.db(), &release.batch).await? else {
             // Another node has finished this release, unless the rows are damaged.
@@ -125,22 +127,13 @@ impl Held {
                 false => Ok(()),
             };
         };
-        let batch = release.round().batch(0, &records);
-        let sequence = release.sequence + batch.record_count();
-        match to.append_checked(batch, None).await {
-            Ok(_) => {}
-            // Either this node is far behind, and then the row has changed. Or the log was restored
-            // without its producers, and the batch needs a new one.
-            Err(Error::Rejected(Rejection::OutOfSequence { .. })) => {
-                self.replace(to, release, &self.new_producer(release.batch.clone())).await?;
-                return Err(Error::Failed(handle::db::Error::Conflict));
-            }
-            Err(error) => return Err(error),
-        }
-        let next = match sequence < SEQUENCE_MAX {
-            true => Release { producer: release.producer, sequence, batch: Vec::new() },
-            false => self.new_producer(Vec::new()),
+        let Some(next) = sender.send(&[(to.clone(), records)], Admission::Earlier).await? else {
+            let again = Release { batch: release.batch.clone(), ..renewed() };
+            self.replace(to, release, &again).await?;
+            return Err(Error::Failed(handle::db::Error::Conflict));
         };
+        let next = Release::new(&next, to);
+        let next = if next.round.sequence < Sender::SEQUENCE_MAX { next } else { renewed() };
         self.replace(to, release, &next).await
     }
 
@@ -148,7 +141,8 @@ impl Held {
     async fn replace(&self, to: &Partition, old: &Release, new: &Release) -> Result<()> {
         let is_whole = new.batch.is_empty() || new.batch == old.batch;
         assert!(is_whole, "{old:?} would change its messages after they may have been appended");
-        let is_later = new.producer != old.producer || new.sequence > old.sequence;
+        let is_later =
+            new.round.producer != old.round.producer || new.round.sequence > old.round.sequence;
         assert!(is_later, "the log would take the batch after {old:?} for a repeat");
         let replace = |txn: Transaction| async move {
             if txn.get(&BUCKET, key(to)).await? == Some(old.encode()) {
@@ -162,22 +156,17 @@ impl Held {
         };
         self.db().transact(replace).await
     }
-
-    fn new_producer(&self, batch: Vec<Timer>) -> Release {
-        Release { producer: Round::producer_id(self.random_id() as u64), sequence: 0, batch }
-    }
 }
 
 impl Release {
-    /// Names its batch, if it has one.
-    pub fn round(&self) -> Round {
-        Round { producer: self.producer, sequence: self.sequence }
+    fn new(sender: &Sender, to: &Partition) -> Release {
+        Release { round: sender.round(to.index()), batch: Vec::new() }
     }
 
     fn encode(&self) -> Bytes {
         encode_row(|row| {
-            row.u64(self.producer);
-            row.u32(self.sequence);
+            row.u64(self.round.producer);
+            row.u32(self.round.sequence);
             self.batch.iter().for_each(|timer| timer.write(row));
         })
     }
@@ -188,7 +177,7 @@ impl Release {
             while row.left() > 0 {
                 batch.push(Timer::read(row)?);
             }
-            Ok(Release { producer, sequence, batch })
+            Ok(Release { round: Round { producer, sequence }, batch })
         })
     }
 }

@@ -68,13 +68,15 @@ impl Snapshot {
     /// Whether a batch is that of the release which is under way in the snapshot.
     pub fn is_releasing(&self, log: LogId, batch: Round) -> bool {
         let release = self.releases.get(&log).and_then(Option::as_ref);
-        release.is_some_and(|it| !it.batch.is_empty() && it.round() == batch)
+        release.is_some_and(|it| !it.batch.is_empty() && it.round == batch)
     }
 
     /// Whether a batch may have messages that the snapshot holds. `producer` must be the log's
     /// releasing producer at a time after the snapshot.
     pub fn may_hold(&self, log: LogId, producer: u64, sequence: u32) -> bool {
-        let is_later = |at: &Release| at.producer != producer || at.sequence <= sequence;
+        let is_later = |Release { round, .. }: &Release| {
+            round.producer != producer || round.sequence <= sequence
+        };
         self.cut_topics.contains(&log.set)
             && self.releases.get(&log).is_none_or(|row| row.as_ref().is_some_and(is_later))
     }
