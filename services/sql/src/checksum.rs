@@ -78,7 +78,7 @@ impl ResultSink for Sum {
 
 impl RowSink for Sum {
     fn push(&mut self, row: &[Value]) -> Result<bool> {
-        self.total = self.total.wrapping_add(replication::row_checksum(&self.table, row)?);
+        self.total = self.total.wrapping_add(crate::binlog::row_checksum(&self.table, row)?);
         Ok(false)
     }
 

@@ -2,7 +2,8 @@
 //! variables and functions.
 
 use crate::access::{self, INFORMATION_SCHEMA};
-use crate::builtins::{functions, gtids, variables};
+use crate::binlog::gtids;
+use crate::builtins::{functions, variables};
 use crate::engine::write_counts::{SMALL_ROWS, is_outdated};
 use crate::restore::STAGED;
 use crate::schema::system_tables;

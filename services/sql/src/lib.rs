@@ -6,10 +6,11 @@
 //!
 //! A new statement gets a variant of `syntax::Statement` with its parser in `syntax`, an arm in
 //! `execution::dispatch`, and a function in `statements`. One that changes a definition is a variant
-//! of `syntax::definition::Definition` instead, with an arm in `ddl::run`. Ordinary statements meet
-//! replication only through `binlog`, `ddl::replica_safety`, `forward` and `Session::replay`.
+//! of `syntax::definition::Definition` instead, with an arm in `ddl::run`. Only the modules named
+//! `replication`, `binlog`, `replica_safety` and `forward` use the `replication` crate. Most layers
+//! that concern replication have such a module, and the rest of the layer calls that.
 //!
-//! A module may use only those above it in this table, which `cargo xtask tidy` enforces.
+//! A module may use only those above it in this table. `cargo xtask tidy` enforces both rules.
 //!
 //! | module | what it does |
 //! | --- | --- |
@@ -36,7 +37,7 @@
 //! | `creators` | keeps the privileges that a routine's creator gets |
 //! | `session` | holds one client's state, with its transactions and locks |
 //! | `topic_tables` | lets statements use topics and consumers' offsets as tables |
-//! | `binlog` | records changes for replicas |
+//! | `binlog` | records changes for replicas, and computes the variables and functions of GTIDs |
 //! | `builtins` | computes the functions and variables that depend on the session |
 //! | `views` | plans a view's query to find its columns |
 //! | `listing` | builds the results of SHOW and similar statements |

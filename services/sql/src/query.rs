@@ -7,7 +7,7 @@
 //! A plain write in autocommit goes further at its first attempt: its metadata locks travel with its
 //! first row lock. If they would have to wait, or if the catalog is newer, it is run again.
 
-use crate::builtins::gtids;
+use crate::binlog::gtids;
 use crate::catalog::metadata_lock;
 use crate::catalog::stored::{self, GENERATION};
 use crate::results::{Collected, Done, ResultSink};
@@ -195,7 +195,7 @@ pub async fn open_tables(
         }
         session.check_writable()?;
         locks::expect_readers(session, &scope.txn, &table.name);
-        crate::session::importing::check(session, &table.name)?;
+        crate::session::replication::importing::check(session, &table.name)?;
         // MySQL turns a READ lock into WRITE if a trigger changes the table.
         if !session.programs.is_in_trigger() {
             session.locks.check_write(&table.name)?;

@@ -1,4 +1,5 @@
-//! The modules of some folders are layers: each may use only those before it.
+//! The modules of some folders are layers: each may use only those before it. And some names are
+//! confined to a few modules.
 
 use super::{Problem, Source};
 
@@ -11,7 +12,18 @@ struct Layered {
     layers: &'static [&'static str],
 }
 
+/// A crate's folder, a name, and the words of which a file's path must have one to use that name.
+const CONFINED: &[(&str, &str, &[&str])] = &[
+    ("crates/node/src/", "Node", &["node/"]),
+    ("services/sql/src/", "replication::", &["replication", "binlog", "replica_safety", "forward"]),
+];
+
 const FOLDERS: &[Layered] = &[
+    Layered {
+        root: "crates/node/src/",
+        prefix: "crate::",
+        layers: &["core", "machine", "replica", "cluster", "router", "tasks", "control", "node"],
+    },
     Layered {
         root: "crates/state/src/",
         prefix: "crate::",
@@ -220,6 +232,14 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
                 folder.check(source, path, &mut problems);
             }
         }
+        for (root, name, words) in CONFINED {
+            let Some(path) = source.path.strip_prefix(root) else { continue };
+            if !words.iter().chain(&["lib.rs", "tests"]).any(|word| path.contains(word)) {
+                let message = format!("only {} may use `{name}`", words.join(", "));
+                let lines = code_lines(source).filter(|(_, code)| has_name(code, name));
+                problems.extend(lines.map(|it| Problem::in_line(&source.path, it.0, &message)));
+            }
+        }
     }
     problems
 }
@@ -233,9 +253,7 @@ impl Layered {
         };
         // In a layer's topmost file, `super` is the folder itself.
         let is_top = path == format!("{module}.rs") || path == format!("{module}/mod.rs");
-        let lines = source.text.lines().take_while(|line| *line != "mod tests {");
-        for (number, line) in (1..).zip(lines) {
-            let code = line.split("//").next().unwrap_or_default();
+        for (number, code) in code_lines(source) {
             if let Some(message) = self.violation(layer, is_top, code) {
                 problems.push(Problem::in_line(&source.path, number, message));
             }
@@ -257,6 +275,21 @@ impl Layered {
             self.layers[layer]
         ))
     }
+}
+
+/// The numbered lines before a file's tests, without comments.
+fn code_lines(source: &Source) -> impl Iterator<Item = (usize, &str)> {
+    let lines = source.text.lines().take_while(|line| !["mod tests {", "#[test]"].contains(line));
+    (1..).zip(lines.map(|line| line.split("//").next().unwrap_or_default()))
+}
+
+/// Whether a line has a type of the crate's root, or a path into another crate.
+fn has_name(code: &str, name: &str) -> bool {
+    let mut paths = code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
+    paths.any(|path| match name.ends_with("::") {
+        true => path.trim_start_matches("::").starts_with(name),
+        false => path.trim_start_matches("crate::") == name,
+    })
 }
 
 /// The modules at the start of a path: one, or a list in braces.
@@ -286,7 +319,22 @@ mod tests {
         assert!(is_refused("crates/state/src/executor/a.rs", "use crate::redis::Call;"));
         assert!(is_refused("crates/gateway/src/resp/conn/a.rs", "use crate::resp::server::a;"));
         assert!(is_refused("crates/node/src/replica/write/mod.rs", "use super::read::Reader;"));
+        assert!(is_refused("crates/node/src/router/a.rs", "use crate::tasks::Tasks;"));
         assert!(messages("crates/state/src/stray.rs", "")[0].contains("move it"));
+    }
+
+    #[test]
+    fn a_confined_name_stays_in_its_modules() {
+        for (path, text, count) in [
+            ("crates/node/src/tasks/a.rs", "impl Node {}", 1),
+            ("crates/node/src/tasks/a.rs", "NodeId // Node", 0),
+            ("crates/node/src/node/a.rs", "impl Node {}", 0),
+            ("services/sql/src/ddl/a.rs", "use replication::{Query, row_key};", 1),
+            ("services/sql/src/ddl/a.rs", "::replication::row_key(table)", 1),
+            ("services/sql/src/ddl/replica_safety/a.rs", "replication::row_key(table)", 0),
+        ] {
+            assert_eq!(messages(path, text).len(), count, "{path}: {text}");
+        }
     }
 
     #[test]

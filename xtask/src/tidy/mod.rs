@@ -13,7 +13,6 @@ pub mod links;
 pub mod machine;
 pub mod manifest;
 pub mod markdown;
-pub mod node_parts;
 pub mod purity;
 pub mod sizes;
 pub mod test_binaries;
@@ -146,7 +145,6 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     problems.extend(leftovers::check(sources));
     problems.extend(layers::check(sources));
     problems.extend(machine::check(sources));
-    problems.extend(node_parts::check(sources));
     problems.extend(purity::check(sources));
     problems.extend(test_binaries::check(&repository.paths));
     problems

@@ -2,7 +2,7 @@
 
 use xtask::tidy::{
     Problem, Repository, architecture, arrows, dependencies, layers, leftovers, links, machine,
-    node_parts, purity, test_binaries,
+    purity, test_binaries,
 };
 
 fn none(problems: Vec<Problem>) {
@@ -17,9 +17,7 @@ fn crates_know_only_what_they_may() {
 
 #[test]
 fn modules_use_only_the_layers_below_them() {
-    let sources = Repository::open().sources;
-    none(layers::check(&sources));
-    none(node_parts::check(&sources));
+    none(layers::check(&Repository::open().sources));
 }
 
 #[test]

@@ -6,12 +6,14 @@ pub mod comments;
 pub mod expressions;
 pub mod followers;
 pub mod generated;
+pub mod gtids;
 pub mod known;
 pub mod repeatable;
 pub mod statements;
 pub mod virtual_dates;
 
 pub use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
+pub use replication::{row_checksum, row_key};
 
 use crate::access;
 use crate::session::Session;

@@ -1,10 +1,9 @@
 //! The functions whose results come from the session.
 
-use super::gtids;
+use crate::binlog::gtids;
 use crate::session::Session;
 use crate::session::locks::USER_LOCK_PREFIX;
 use crate::settings::VERSION;
-use replication::GtidSet;
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_query::store_error;
 use sql_store::{Mode, Wait};
@@ -46,7 +45,7 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
 }
 
 pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Result<Value> {
-    crate::session::source_link::check_local_lock(session, name).await?;
+    crate::session::replication::source_link::check_local_lock(session, name).await?;
     let (cx, diagnostics) = (&Context::default(), &mut session.diagnostics);
     Ok(match (name, arguments) {
         ("database" | "schema", _) => session.database.clone().into(),
@@ -102,7 +101,7 @@ pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Res
         }
         ("gtid_subtract" | "gtid_subset", [a, b]) if a.is_null() || b.is_null() => Value::Null,
         ("gtid_subtract", [a, b]) => gtids::subtract(a, b, cx)?.to_string().into(),
-        ("gtid_subset", [a, b]) => (gtids::subtract(a, b, cx)? == GtidSet::default()).into(),
+        ("gtid_subset", [a, b]) => (gtids::subtract(a, b, cx)? == Default::default()).into(),
         ("get_lock", [name, timeout]) => {
             get_lock(session, lock_name(name)?, duration(timeout).unwrap_or(YEAR)).await?.into()
         }

@@ -1,5 +1,4 @@
 //! The functions and system variables whose values depend on the session or the cluster.
 
 pub mod functions;
-pub mod gtids;
 pub mod variables;

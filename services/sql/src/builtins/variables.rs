@@ -1,6 +1,6 @@
 //! Reads system variables. Most have the value that SET gave them, and some are computed.
 
-use super::gtids;
+use crate::binlog::gtids;
 use crate::session::Session;
 use crate::variables::definitions::{self, Definition, VarScope};
 use sql_query::VariableScope;

@@ -20,7 +20,7 @@ pub fn column<'a>(old: &Table, new: &'a Table) -> Option<&'a Column> {
 
 /// InnoDB's clustered index: the primary key, or else the first unique key that could be one.
 pub fn order(table: &Table) -> Option<IndexId> {
-    replication::row_key(table).map(|index| index.id)
+    crate::binlog::row_key(table).map(|index| index.id)
 }
 
 /// Whether every server has that index. With several unique keys, it depends on their history.

@@ -39,7 +39,9 @@ impl<'a> Operation<'a> {
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
         self.lock_during(None, &wanted).await?;
         let names = wanted(&self.session.catalog);
-        names.iter().try_for_each(|name| crate::session::importing::check(self.session, name))
+        names
+            .iter()
+            .try_for_each(|name| crate::session::replication::importing::check(self.session, name))
     }
 
     /// The same for a statement that does not wait for its own rebuild.

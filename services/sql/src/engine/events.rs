@@ -1,8 +1,8 @@
 //! What the nodes need to elect the one that runs events.
 
+use super::replication::ElectedTask;
 use crate::restore::EVENTS_BUCKET;
 use handle::db::{Database, Error};
-use replication::ElectedTask;
 use sql_query::store_error;
 
 const MARK: &str = "used";

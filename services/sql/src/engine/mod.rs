@@ -15,8 +15,6 @@ use crate::settings::MYSQL;
 use crate::statistics::Statistics;
 use crate::users::{Users, spread};
 use crate::util::now_micros;
-use ::replication::Identity;
-use ::replication::replica::{Coordinates, Replica};
 use kit::Context;
 use sql_query::schema::TableId;
 use sql_query::store_error;
@@ -136,21 +134,6 @@ impl Engine {
             self.store.database().spawn(async move { engine.scratch.sweep_once().await });
         }
         Ok(catalog)
-    }
-
-    /// The UUID and the id by which replicas know this cluster.
-    pub async fn identity(&self) -> Result<Identity> {
-        // A restore replaces the identity of a cluster that has no catalog yet.
-        if self.catalog.current().version == 0 {
-            return Identity::load(&self.store).await;
-        }
-        self.replication.identity.get_or_try_init(|| Identity::load(&self.store)).await.cloned()
-    }
-
-    /// The GTIDs of this cluster and those that it has applied.
-    pub async fn executed(&self) -> Result<Coordinates> {
-        let identity = self.identity().await?;
-        Replica::executed(&self.store.begin(Isolation::RepeatableRead), &identity).await
     }
 
     /// An id that is unique in the cluster, and rises on each node. A counter makes it unique, so

@@ -1,10 +1,14 @@
 //! The parts of replication that a node's sessions share.
 
+pub use replication::ElectedTask;
+
+use super::Engine;
 use crate::settings::FENCE_COMMAND;
 use replication::Identity;
 use replication::changefeed::Changefeeds;
-use replication::replica::Replica;
-use sql_store::Store;
+use replication::replica::{Coordinates, Replica};
+use sql_store::{Isolation, Store};
+use sql_types::Result;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 
@@ -12,7 +16,7 @@ use tokio::sync::OnceCell;
 pub struct Replication {
     pub replica: Arc<Replica>,
     pub changefeeds: Arc<Changefeeds>,
-    pub(super) identity: OnceCell<Identity>,
+    identity: OnceCell<Identity>,
 }
 
 impl Replication {
@@ -29,5 +33,22 @@ impl Replication {
     pub fn wake(&self) {
         self.replica.wake();
         self.changefeeds.wake();
+    }
+}
+
+impl Engine {
+    /// The UUID and the id by which replicas know this cluster.
+    pub async fn identity(&self) -> Result<Identity> {
+        // A restore replaces the identity of a cluster that has no catalog yet.
+        if self.catalog.current().version == 0 {
+            return Identity::load(&self.store).await;
+        }
+        self.replication.identity.get_or_try_init(|| Identity::load(&self.store)).await.cloned()
+    }
+
+    /// The GTIDs of this cluster and those that it has applied.
+    pub async fn executed(&self) -> Result<Coordinates> {
+        let identity = self.identity().await?;
+        Replica::executed(&self.store.begin(Isolation::RepeatableRead), &identity).await
     }
 }

@@ -1,12 +1,12 @@
 //! Hands each kind of statement to the module that runs it.
 
+use super::prepared;
 use super::programs::{call, conditions};
-use super::{prepared, transfer};
 use crate::information_schema::digests;
 use crate::load::Load;
 use crate::results::{Done, ResultSink};
 use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
-use crate::statements::{accounts, lock_tables, replication, roles, set, show, xa};
+use crate::statements::{accounts, lock_tables, roles, set, show, xa};
 use crate::syntax::Statement;
 use crate::syntax::definition::Definition;
 use crate::syntax::show::{Show, Subject};
@@ -132,12 +132,14 @@ fn run_rare<'a>(
             Statement::Xa(statement) => return xa::run(session, statement, sink).await,
             // It needs the client's file, so `execution::execute` begins it. It cannot be prepared.
             Statement::Load(_) => return Err(Load::disabled()),
-            Statement::Transfer(step) => return transfer::run(session, cx, step, sink).await,
+            Statement::Transfer(step) => {
+                return super::replication::run(session, cx, step, sink).await;
+            }
             Statement::Maintain(kind, names) => {
                 return maintenance::run(session, cx, kind, names, sink).await;
             }
             Statement::Replication(command) => {
-                return replication::run(session, cx, command, sink).await;
+                return crate::statements::replication::run(session, cx, command, sink).await;
             }
             Statement::Execute { name, variables } => {
                 return execute(session, cx, name, variables, sink).await;

@@ -7,12 +7,12 @@
 mod dispatch;
 mod prepared;
 mod programs;
-pub mod transfer;
+pub mod replication;
 
 pub use prepared::prepare;
 pub use programs::run_event;
 
-use crate::builtins::gtids;
+use crate::binlog::gtids;
 use crate::commands::{Counted, Counter};
 use crate::digests::Shape;
 use crate::load::Load;

@@ -10,8 +10,9 @@ mod reach;
 mod text;
 
 use crate::results::{Done, ResultSink};
-use crate::session::source_link::{Link, SWITCH, SourceLocks};
-use crate::session::{Session, source_link};
+use crate::session::Session;
+use crate::session::replication::source_link;
+use crate::session::replication::source_link::{Link, SWITCH, SourceLocks};
 use crate::syntax::{Control, Statement};
 use replication::replica::{Answer, Upstream};
 use sql_query::Plan;

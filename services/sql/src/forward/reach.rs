@@ -7,7 +7,7 @@
 
 use crate::catalog::Object;
 use crate::session::Session;
-use crate::session::source_link::LOCK_FUNCTIONS;
+use crate::session::replication::source_link::LOCK_FUNCTIONS;
 use crate::syntax::program::Kind;
 use crate::syntax::varying::{is_call, is_user_variable, is_word};
 use sql_query::schema::TableName;

@@ -2,7 +2,7 @@
 
 use crate::builtins::functions;
 use crate::session::Session;
-use crate::session::source_link::{LOCK_FUNCTIONS, Prelude, RUNNING_CLOCK};
+use crate::session::replication::source_link::{LOCK_FUNCTIONS, Prelude, RUNNING_CLOCK};
 use crate::syntax::cursor::bare_word;
 use crate::syntax::varying::is_word;
 use crate::text::{quote_name, quote_string};

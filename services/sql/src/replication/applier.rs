@@ -215,7 +215,7 @@ impl replica::Session for Applier {
     }
 
     fn open_target(&mut self, origin: Vec<u8>) -> BoxFuture<'_, Result<Box<dyn Target>>> {
-        Box::pin(execution::transfer::open_target(Arc::clone(&self.session.engine), origin))
+        Box::pin(execution::replication::open_target(Arc::clone(&self.session.engine), origin))
     }
 
     fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>> {

@@ -12,20 +12,16 @@
 //! | `plans` | prepared statements, and what their plans depend on |
 //! | `programs` | the stored programs that run, with their variables |
 //! | `binlog` | what the session keeps for recording its changes |
-//! | `replay` | where the changes come from that it repeats for a replica or an import |
+//! | `replication` | where replicated changes come from, the marks of an import, and the connection for forwarded writes |
 //! | `work` | what is counted for the digests and for the analyzer |
-//! | `importing` | the marks that keep clients from changing an unfinished import |
-//! | `source_link` | the connection over which a replica forwards writes |
 
 pub mod binlog;
-pub mod importing;
 pub mod lock_order;
 pub mod locks;
 pub mod memory;
 mod plans;
 pub mod programs;
-mod replay;
-pub mod source_link;
+pub mod replication;
 mod tables;
 pub mod transactions;
 pub mod work;
@@ -76,7 +72,7 @@ pub struct Session {
     pub plans: plans::Plans,
     pub programs: programs::Running,
     pub binlog: binlog::BinlogState,
-    pub replay: replay::Replay,
+    pub replay: self::replication::Replay,
 }
 
 impl Session {

@@ -3,7 +3,7 @@
 //! Error 1213 tells a client that its transaction is gone. So it is the error of every failure that
 //! rolls a transaction back, and no transaction stays open after it.
 
-use super::source_link::Link;
+use super::replication::source_link::Link;
 use super::{Session, xa};
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Transfer};

@@ -1,6 +1,6 @@
 //! The SET statement. All values are computed and checked before the first is assigned.
 
-use crate::builtins::gtids;
+use crate::binlog::gtids;
 use crate::builtins::variables::{global_value, session_value};
 use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};

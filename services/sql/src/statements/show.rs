@@ -3,7 +3,8 @@
 use super::show_accounts;
 use super::show_programs;
 use crate::access::{self, INFORMATION_SCHEMA};
-use crate::builtins::{gtids, variables};
+use crate::binlog::gtids;
+use crate::builtins::variables;
 use crate::catalog::{Object, StoredTable, StoredView, wrong_kind};
 use crate::information_schema::{self, definitions, server, status};
 use crate::listing::{LISTING, Listing, Row, row};

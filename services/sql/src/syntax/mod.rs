@@ -70,9 +70,9 @@ pub enum Statement {
     /// SIGNAL or RESIGNAL.
     Signal(conditions::Signal),
     Diagnostics(conditions::GetDiagnostics),
-    Replication(replication::Command),
+    Replication(self::replication::Command),
     /// A step of an import.
-    Transfer(replication::Transfer),
+    Transfer(self::replication::Transfer),
 }
 
 /// A statement that begins or ends a transaction, or a part of it.
@@ -128,7 +128,7 @@ pub fn parse(text: &[u8], mode: SqlMode) -> Result<Statement> {
     if is_query(&cursor) {
         return query();
     }
-    let statement = match replication::parse(&mut cursor)? {
+    let statement = match self::replication::parse(&mut cursor)? {
         Some(statement) => statement,
         None => statement(&mut cursor, mode)?,
     };

@@ -2,10 +2,10 @@
 
 use super::document;
 use crate::http::is_binary;
+use crate::restore::replication::documents;
 use crate::text::quote_name;
 use kit::cli::report::{Exit, Failed};
 use mysql::Value;
-use replication::replica::documents;
 use sql_query::syntax::{byte_range, tokens};
 use sql_types::SqlMode;
 use std::fmt::Write;

@@ -14,13 +14,13 @@ mod staging;
 mod swap;
 mod unfinished;
 
+use crate::restore::replication::is_interim_name;
 use crate::text::{quote_name, quote_string};
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::{Kind, Method, Request, TemporaryNode};
 use live::Live;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
-use replication::changefeed::is_interim_name;
 use sql_types::SqlMode;
 use staging::{STAGED, Table};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Runs one instruction of a body.
 
 use super::conditions::{self, Stacked};
-use crate::builtins::gtids;
+use crate::binlog::gtids;
 use crate::commands::Counter;
 use crate::execution::{count, dispatch};
 use crate::query;

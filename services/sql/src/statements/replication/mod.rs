@@ -6,7 +6,8 @@ mod replica_status;
 
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
-use crate::session::{Session, importing};
+use crate::session::Session;
+use crate::session::replication::importing;
 use crate::statements::set;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Rule};

@@ -3,7 +3,7 @@
 use super::{replica_status, set_read_only};
 use crate::listing::{Listing, row};
 use crate::session::Session;
-use crate::session::source_link::SWITCH;
+use crate::session::replication::source_link::SWITCH;
 use replication::GtidSet;
 use replication::replica::{Exclusion, FormerSource, FormerState, Handover, Status};
 use sql_types::Result;

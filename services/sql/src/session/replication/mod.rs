@@ -1,5 +1,8 @@
 //! All that ordinary statements know of the replica's applier and of imports, which set it.
 
+pub mod importing;
+pub mod source_link;
+
 use replication::replica::Checkpoint;
 use sql_query::schema::TableName;
 use sql_store::Transaction;

@@ -3,8 +3,8 @@
 //! The catalog has a mark for each of its databases, so a writer needs no request to know of it.
 //! The marks lie among the global variables, under names that no variable can have.
 
-use super::Session;
 use crate::catalog::stored::{Key, Record};
+use crate::session::Session;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@ mod locks;
 
 pub use locks::SourceLocks;
 
-use super::Session;
+use crate::session::Session;
 use replication::replica::{Mark, Replica, Source, Upstream};
 use sql_query::schema::TableName;
 use sql_query::store_error;

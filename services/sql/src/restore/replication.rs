@@ -1,0 +1,31 @@
+//! What a restore needs of replication.
+
+pub use replication::changefeed::is_interim_name;
+pub use replication::replica::documents;
+
+use handle::db::Bucket;
+use kit::restore::{Fence, Link};
+use replication::{Identity, changefeed, replica, source};
+use sql_store::restore::{self, is_bookkeeping, rewrite, skip_feed};
+
+pub const REPLICA_BUCKET: Bucket = replica::BUCKET;
+pub const CHANGEFEEDS_BUCKET: Bucket = changefeed::BUCKET;
+
+/// The store's fence, after which the binlog goes on under a new identity.
+pub const FENCE: Fence = Fence {
+    raise: |cluster, backup| {
+        let mut rows = (restore::FENCE.raise)(cluster, backup)?;
+        // The original cluster may have used the positions and GTIDs that follow the backup.
+        if !backup.is_empty() {
+            skip_feed(&mut rows, source::offset_after_restore)?;
+        }
+        rows.extend(rewrite(backup, Identity::KEY, Identity::after_restore)?);
+        Ok(rows)
+    },
+    ..restore::FENCE
+};
+
+/// Reading `server_uuid` creates the identity.
+pub fn link(key: &[u8]) -> Link {
+    if is_bookkeeping(key, Identity::KEY) { Link::Bookkeeping } else { Link::Linked }
+}
