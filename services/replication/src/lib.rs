@@ -75,7 +75,7 @@ fn database_error(error: handle::db::Error) -> Error {
 }
 
 /// Whether trying again may help: after a lock wait, a deadlock or an outage of this cluster.
-fn is_transient(error: &Error) -> bool {
+pub fn is_transient(error: &Error) -> bool {
     let outages = [sql_store::Error::Unavailable, sql_store::Error::Unknown];
     let is_outage =
         outages.iter().any(|outage| store_error(outage(String::new())).code == error.code);

@@ -11,12 +11,13 @@ use crate::proto::telemetry_command::Command;
 use crate::proto::{Code, RecoverOrphanedTransactionCommand, Resource, Status, TelemetryCommand};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use handle::locked;
 use kit::Caller;
 use kit::resources::tasks::supervise;
 use prost::Message;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use topics::held::{Checker, Decision, Waiting};
@@ -46,29 +47,25 @@ struct Producer {
 
 impl Producers {
     pub fn connect(&self, client: &ClientId, caller: &Caller, stream: mpsc::Sender<Bytes>) {
-        let mut all = self.all();
+        let mut all = locked(&self.0);
         let topics = all.remove(client).map(|old| old.topics).unwrap_or_default();
         all.insert(client.clone(), Producer { caller: caller.clone(), stream, topics });
     }
 
     pub fn disconnect(&self, client: &ClientId, stream: &mpsc::Sender<Bytes>) {
-        let mut all = self.all();
+        let mut all = locked(&self.0);
         if all.get(client).is_some_and(|producer| producer.stream.same_channel(stream)) {
             all.remove(client);
         }
     }
 
     pub fn add_topic(&self, client: &ClientId, name: &str, resource: &Resource) {
-        if let Some(producer) = self.all().get_mut(client)
+        if let Some(producer) = locked(&self.0).get_mut(client)
             && producer.topics.len() < TOPICS_PER_PRODUCER
             && Topic::check_name(name).is_ok()
         {
             producer.topics.insert(name.to_owned(), resource.clone());
         }
-    }
-
-    fn all(&self) -> MutexGuard<'_, BTreeMap<ClientId, Producer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -173,7 +170,7 @@ impl Broker {
             return false;
         };
         let stream = {
-            let (all, name) = (self.producers.all(), topic.name.clone());
+            let (all, name) = (locked(&self.producers.0), topic.name.clone());
             let is_fit = |it: &&Producer| {
                 it.topics.contains_key(&name) && self.rules.may(&it.caller, &WRITE, &name)
             };

@@ -5,9 +5,10 @@
 
 use crate::broker::Broker;
 use crate::check_back::ClientId;
+use handle::locked;
 use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use topics::queue::{Delivery, Queue, Receipt, Settlement};
 
@@ -46,23 +47,23 @@ struct Receive {
 
 impl Renewals {
     pub fn touch(&self, client: &ClientId, now: Duration) {
-        self.all().get_mut(client).into_iter().for_each(|consumer| consumer.seen = now);
+        locked(&self.0).get_mut(client).into_iter().for_each(|consumer| consumer.seen = now);
     }
 
     /// Stops renewing a message. Returns how long it should wait if its consumer has failed.
     pub fn release(&self, client: &ClientId, handle: &str) -> Option<u64> {
-        let lease = self.all().get_mut(client)?.leases.remove(&Receipt::parse(handle)?)?;
+        let lease = locked(&self.0).get_mut(client)?.leases.remove(&Receipt::parse(handle)?)?;
         Some(BACKOFF_S[(lease.attempt as usize - 1).min(BACKOFF_S.len() - 1)] * 1_000)
     }
 
     pub fn release_all(&self, client: &ClientId) {
-        self.all().get_mut(client).into_iter().for_each(|consumer| consumer.leases.clear());
+        locked(&self.0).get_mut(client).into_iter().for_each(|consumer| consumer.leases.clear());
     }
 
     /// Stops renewing what an earlier call with this attempt id has handed out. A client repeats
     /// the id only if it got no answer.
     pub fn release_lost(&self, client: &ClientId, attempt_id: &str) -> Vec<Receipt> {
-        let mut all = self.all();
+        let mut all = locked(&self.0);
         let Some(consumer) = all.get_mut(client).filter(|_| !attempt_id.is_empty()) else {
             return Vec::new();
         };
@@ -72,7 +73,7 @@ impl Renewals {
 
     /// The leases that are old enough to need a renewal, or `None` if the consumer is gone.
     fn due(&self, client: &ClientId, now: Duration) -> Option<Vec<(Queue, Vec<Receipt>)>> {
-        let mut all = self.all();
+        let mut all = locked(&self.0);
         let consumer = all.get_mut(client)?;
         consumer.leases.retain(|_, lease| now < lease.receive.at + HOLD_MAX);
         if consumer.leases.is_empty() || now > consumer.seen + SILENCE_MAX {
@@ -88,10 +89,6 @@ impl Renewals {
         }
         Some(by_call.into_values().collect())
     }
-
-    fn all(&self) -> MutexGuard<'_, BTreeMap<ClientId, Consumer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 pub fn start(
@@ -101,7 +98,7 @@ pub fn start(
     attempt_id: &str,
     of: &[Delivery],
 ) {
-    let (mut all, at) = (broker.renewals.all(), broker.db().now());
+    let (mut all, at) = (locked(&broker.renewals.0), broker.db().now());
     let consumer = all.entry(client.clone()).or_insert_with(|| {
         let (this, client) = (broker.clone(), client.clone());
         broker

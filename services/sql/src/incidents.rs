@@ -1,9 +1,9 @@
 //! The slow statements and the deadlocks of all nodes. Each node remembers those of its own sessions.
 
 use crate::process::{ProcessRow, Processes};
-use crate::util::locked;
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
+use handle::locked;
 use handle::peers::Peers;
 use serde::{Deserialize, Serialize};
 use sql_store::Store;

@@ -15,7 +15,7 @@
 //! | module | what it does |
 //! | --- | --- |
 //! | `settings` | the version, the listener and the names of settings |
-//! | `util` | helpers for mutexes and the clock |
+//! | `util` | reads the clock |
 //! | `text` | quotes names and strings |
 //! | `users` | reads the cluster's users as accounts, with hosts and roles |
 //! | `access` | checks privileges |

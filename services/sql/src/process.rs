@@ -2,9 +2,9 @@
 //!
 //! A connection's id holds its node's number, so any node can kill any connection.
 
-use crate::util::locked;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use handle::locked;
 use handle::peers::Peers;
 use kit::resources;
 use serde::{Deserialize, Serialize};

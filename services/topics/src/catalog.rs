@@ -24,8 +24,9 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use handle::Pending;
 use handle::db::log::{self, LogId, PARTITIONS_MAX, Rejection};
 use handle::db::{self, Bucket, Database, Range, Version, Write};
+use handle::locked;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tombstone::Tombstone;
 
@@ -219,7 +220,7 @@ impl Catalog {
     pub fn get<'a>(&'a self, name: &'a str) -> Pending<'a, Result<Arc<Topic>>> {
         Box::pin(async move {
             Topic::check_name(name).map_err(|_| Error::NoSuchTopic(name.into()))?;
-            let changed = self.cache().changed.clone();
+            let changed = locked(&self.cache).changed.clone();
             let row = self.db.get(&TOPICS, name_key(name)).await?;
             let topic = row.map(|row| Topic::decode(row.value).map(Arc::new)).transpose()?;
             self.remember(name, changed, topic.clone());
@@ -232,7 +233,7 @@ impl Catalog {
     pub fn cached<'a>(&'a self, name: &'a str) -> Pending<'a, Result<Arc<Topic>>> {
         Box::pin(async move {
             let changed = self.last_change().await?;
-            let known = self.cache().by_name.get(name).cloned();
+            let known = locked(&self.cache).by_name.get(name).cloned();
             match known {
                 Some((at, after, topic))
                     if after == changed && self.db.now() < at + CACHE_LASTS =>
@@ -247,21 +248,21 @@ impl Catalog {
     /// The row `changed`, as it was at most [`CHANGES_NOTICED`] ago.
     async fn last_change(&self) -> Result<Option<Bytes>> {
         let now = self.db.now();
-        if self.cache().checked_at.is_none_or(|at| now >= at + CHANGES_NOTICED) {
+        if locked(&self.cache).checked_at.is_none_or(|at| now >= at + CHANGES_NOTICED) {
             let row = self.db.get(&TOPICS, CHANGED).await?;
-            let mut cache = self.cache();
+            let mut cache = locked(&self.cache);
             if cache.checked_at < Some(now) {
                 (cache.changed, cache.checked_at) = (row.map(|row| row.value), Some(now));
             }
         }
-        Ok(self.cache().changed.clone())
+        Ok(locked(&self.cache).changed.clone())
     }
 
     /// The topic with an id, as it was at most two seconds ago.
     pub fn by_id(&self, id: u128) -> Pending<'_, Result<Arc<Topic>>> {
         Box::pin(async move {
             let missing = || Error::NoSuchTopic(format!("{id:032x}"));
-            let known = self.cache().names.get(&id).cloned();
+            let known = locked(&self.cache).names.get(&id).cloned();
             let topic = match known {
                 Some(name) => self.cached(&name).await?,
                 None => {
@@ -279,7 +280,7 @@ impl Catalog {
             let rows = self.db.range(&TOPICS, &Range::prefix("name/")).await?;
             let topics = rows.into_iter().map(|(_, row)| Topic::decode(row).map(Arc::new));
             let topics: Arc<[_]> = topics.collect::<Result<_>>()?;
-            self.cache().all = Some((self.db.now(), topics.clone()));
+            locked(&self.cache).all = Some((self.db.now(), topics.clone()));
             Ok(topics)
         })
     }
@@ -287,7 +288,7 @@ impl Catalog {
     /// All topics as they were at most two seconds ago, by name.
     pub fn list_cached(&self) -> Pending<'_, Result<Arc<[Arc<Topic>]>>> {
         Box::pin(async move {
-            let known = self.cache().all.clone();
+            let known = locked(&self.cache).all.clone();
             match known {
                 Some((read_at, topics)) if self.db.now() < read_at + CACHE_LASTS => Ok(topics),
                 _ => self.list().await,
@@ -408,7 +409,7 @@ impl Catalog {
             };
             let (topic, tombstone) = self.db.essential().transact(delete).await?;
             self.remember(name, None, None);
-            self.cache().all = None;
+            locked(&self.cache).all = None;
             let noticed_at = self.db.now() + CHANGES_NOTICED;
             let deleted = tombstone.complete_deletion().await;
             self.db.sleep(noticed_at.saturating_sub(self.db.now())).await;
@@ -447,7 +448,7 @@ impl Catalog {
             }
             let current = self.get(name).await?;
             if *current == topic {
-                self.cache().all = None;
+                locked(&self.cache).all = None;
                 return Ok(current);
             }
         }
@@ -483,7 +484,7 @@ impl Catalog {
     }
 
     fn remember(&self, name: &str, changed: Option<Bytes>, topic: Option<Arc<Topic>>) {
-        let mut cache = self.cache();
+        let mut cache = locked(&self.cache);
         if let Some((_, _, old)) = cache.by_name.remove(name) {
             cache.names.remove(&old.id);
         }
@@ -491,10 +492,6 @@ impl Catalog {
             cache.names.insert(topic.id, name.into());
             cache.by_name.insert(name.into(), (self.db.now(), changed, topic));
         }
-    }
-
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

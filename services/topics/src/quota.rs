@@ -11,8 +11,9 @@ use crate::catalog::FAN_OUT;
 use crate::held::Held;
 use crate::{Error, Partition, Result, Topic, Topics};
 use futures_util::{StreamExt, stream};
+use handle::locked;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -93,7 +94,7 @@ pub async fn used_bytes(topics: &Topics, topic: &Arc<Topic>) -> Option<u64> {
 
 impl Meters {
     fn of(&self, topics: &Topics, topic: &Topic) -> Arc<tokio::sync::Mutex<Meter>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = locked(&self.0);
         if !all.contains_key(&topic.id) {
             let now = topics.database().now();
             let is_idle = |meter: &Meter| meter.due + IDLE_MAX < now;

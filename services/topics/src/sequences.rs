@@ -17,8 +17,9 @@ use crate::{Error, Partition, Result, Topics};
 use base::Bytes;
 use handle::db::Transaction;
 use handle::db::log::{Append, Appended, Producer, Rejection};
+use handle::locked;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 /// Makes an alias of an id. Kafka's ids are not negative, so none has this bit.
 const ALIAS: u64 = 1 << 63;
@@ -132,19 +133,15 @@ impl Beginning {
 
 impl Beginnings {
     fn get(&self, key: &[u8]) -> Option<Option<Beginning>> {
-        self.locked().get(key).copied()
+        locked(&self.0).get(key).copied()
     }
 
     fn insert(&self, key: &[u8], first: Option<Beginning>) {
-        let mut all = self.locked();
+        let mut all = locked(&self.0);
         if all.len() >= CACHED_MAX {
             all.clear();
         }
         all.insert(key.to_vec(), first);
-    }
-
-    fn locked(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Option<Beginning>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

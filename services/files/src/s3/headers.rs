@@ -6,7 +6,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue};
 use s3s::dto::Range;
 
-/// The headers that are stored with an object.
+/// The headers that are stored with an object. A signed request may override each with
+/// `response-NAME` in its query.
 pub const STORED: [&str; 6] = [
     "cache-control",
     "content-disposition",

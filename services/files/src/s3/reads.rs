@@ -14,16 +14,6 @@ use s3s::dto::{GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutpu
 use s3s::{S3Request, S3Response};
 use std::ops::Range;
 
-/// The headers that a signed request may override with `response-NAME` in its query.
-const OVERRIDES: [&str; 6] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
-
 /// A HeadObject with this header gets it back as `NODE=BYTES,...` for the range that it names.
 const NODES: &str = "x-underpin-nodes";
 
@@ -206,7 +196,9 @@ fn select(
 
 fn override_headers(headers: &mut HeaderMap, who: &Credentials, query: Option<&str>) -> Result<()> {
     for (name, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
-        if let Some(name) = name.strip_prefix("response-").filter(|it| OVERRIDES.contains(it)) {
+        if let Some(name) =
+            name.strip_prefix("response-").filter(|it| super::headers::STORED.contains(it))
+        {
             let why = "Only a signed request may override the answer's headers.";
             ensure(!who.is_anonymous(), Code::InvalidRequest, why)?;
             set(headers, name, value);

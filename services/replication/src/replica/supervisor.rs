@@ -99,6 +99,8 @@ impl Supervisor {
     /// Runs a role again after each failure. One that needs an administrator ends its run.
     async fn retry(&self, kind: Kind, config: &Config) {
         let (replica, db, mut pause) = (&*self.replica, &self.replica.db, POLL / 4);
+        let longest = if kind == Kind::Applier { 1 } else { config.source.connect_retry_seconds };
+        let mut backoff = base::Backoff::new(POLL / 2, Duration::from_secs(longest.max(1)));
         let mut evictions = 0;
         loop {
             while !replica.task.is_certain() {
@@ -132,10 +134,10 @@ impl Supervisor {
             } else if kind == Kind::Copier && !is_transient(&error) {
                 tracing::warn!("the SQL replica will try again: {}", error.message);
             }
-            let longest =
-                if kind == Kind::Applier { 1 } else { config.source.connect_retry_seconds };
-            pause = if db.now() - began > 4 * POLL + pause { POLL } else { pause * 2 };
-            pause = pause.min(Duration::from_secs(longest.max(1)));
+            if db.now() - began > 4 * POLL + pause {
+                backoff.pause = POLL;
+            }
+            pause = backoff.advance();
             db.sleep(pause).await;
         }
     }

@@ -13,7 +13,7 @@ pub mod statements;
 pub mod virtual_dates;
 
 pub use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
-pub use replication::{row_checksum, row_key};
+pub use replication::{is_transient, row_checksum, row_key};
 
 use crate::access;
 use crate::session::Session;

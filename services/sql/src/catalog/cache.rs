@@ -2,7 +2,7 @@
 
 use super::Catalog;
 use super::stored::{self, ENTRIES, GENERATION, Key, LOG_LENGTH, Record};
-use crate::util::locked;
+use handle::locked;
 use sql_query::store_error;
 use sql_store::{Direction, Isolation, KeyRange, Store, Transaction, View};
 use sql_types::Result;

@@ -13,14 +13,14 @@
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
 use super::operation::Operation;
-use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient, lock_as_owner};
 use crate::catalog::stored::{self, progress_key};
 use crate::catalog::{Build, Catalog, StoredTable};
 use crate::engine::Engine;
 use crate::schema::draft::Draft;
 use crate::schema::{columns, indexes};
 use crate::session::Session;
-use crate::util::locked;
+use handle::locked;
 use kit::resources::tasks::supervise;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
@@ -59,13 +59,7 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
         is_unlogged: !op.session.variables.logs_changes,
         mode: Some(op.cx.mode.0),
     });
-    let owner = owner_lock(&new.table);
-    let _owner = op
-        .session
-        .store
-        .lock_name(&owner, Mode::Exclusive, OWNER_WAIT)
-        .await
-        .map_err(store_error)?;
+    let _owner = lock_as_owner(&op.session.store, &owner_lock(&new.table)).await?;
     let mut edit = op.edit().await?;
     edit.put_table(new.clone())?;
     op.session.replay.store_checkpoint(edit.transaction()).await?;
@@ -97,10 +91,7 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
 
 async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     let owner = engine.store.session();
-    let _owner = owner
-        .lock_name(&owner_lock(&stored.table), Mode::Exclusive, OWNER_WAIT)
-        .await
-        .map_err(store_error)?;
+    let _owner = lock_as_owner(&owner, &owner_lock(&stored.table)).await?;
     let mut session = Session::internal(Arc::clone(engine)).await?;
     let Some(build) = stored.build.as_ref().filter(|_| is_running(&session.catalog, &stored.table))
     else {

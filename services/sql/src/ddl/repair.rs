@@ -10,7 +10,7 @@
 //! No row changes, so the binlog gets nothing. Every step can be repeated: after a crash, the node
 //! that gets the repair's named lock begins that index again.
 
-use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use super::retry::{RETRY_PAUSE, is_transient, lock_as_owner};
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
@@ -102,9 +102,8 @@ async fn repair_all(engine: &Arc<Engine>) -> Result<()> {
         sleep(POLL).await;
     }
     let owner = engine.store.session();
-    let _owner =
-        owner.lock_name(OWNER_LOCK, Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
-    let mut rest = POLL;
+    let _owner = lock_as_owner(&owner, OWNER_LOCK).await?;
+    let mut rests = base::Backoff::new(POLL, REST_MAX);
     loop {
         let repairs = needed(&*engine.newest_catalog().await?);
         if repairs.is_empty() {
@@ -125,8 +124,7 @@ async fn repair_all(engine: &Arc<Engine>) -> Result<()> {
             }
         }
         if let Some(wasted) = wasted {
-            sleep(rest.max(wasted * REST_FACTOR)).await;
-            rest = REST_MAX.min(2 * rest);
+            sleep(rests.advance().max(wasted * REST_FACTOR)).await;
         }
     }
 }

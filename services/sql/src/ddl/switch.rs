@@ -3,7 +3,7 @@
 use super::alter::is_kept;
 use super::operation::Operation;
 use super::replica_safety::{self, defaults, repeat};
-use super::retry::OWNER_WAIT;
+use super::retry::lock_as_owner;
 use super::{build, references};
 use crate::catalog::StoredTable;
 use crate::catalog::stored::Alteration;
@@ -13,7 +13,6 @@ use crate::text::quote_name;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::Table;
 use sql_query::{layout, store_error};
-use sql_store::Mode;
 use sql_types::{Result, SqlMode};
 use std::sync::Arc;
 
@@ -90,12 +89,9 @@ async fn replace(
         scratch::destroy(&op.txn, old_id);
     }
     let (table, repeats) = (Arc::clone(&new.table), new.repeats_rows);
-    let _owner = if repeats {
-        let lock = repeat::owner_lock(&table);
-        let locked = op.session.store.lock_name(&lock, Mode::Exclusive, OWNER_WAIT).await;
-        Some(locked.map_err(store_error)?)
-    } else {
-        None
+    let _owner = match repeats {
+        true => Some(lock_as_owner(&op.session.store, &repeat::owner_lock(&table)).await?),
+        false => None,
     };
     let mut edit = op.edit().await?;
     if old_id != new_id || !new.table.indexes.iter().all(|index| is_kept(&old.table, index)) {

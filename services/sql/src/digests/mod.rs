@@ -6,10 +6,10 @@ mod shape;
 
 pub use shape::Shape;
 
-use crate::util::locked;
 use crate::{process, redaction, text};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use handle::locked;
 use handle::peers::Peers;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};

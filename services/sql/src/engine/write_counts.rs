@@ -5,7 +5,8 @@
 //! node starts again, so a change is sampled once however many nodes write to the table.
 
 use crate::catalog::{Catalog, StoredTable};
-use crate::util::{locked, now_micros};
+use crate::util::now_micros;
+use handle::locked;
 use sql_query::schema::{IndexState, Statistics, Table, TableId, TableName};
 use std::collections::BTreeMap;
 use std::sync::Mutex;

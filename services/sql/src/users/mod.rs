@@ -21,7 +21,7 @@ pub mod spread;
 
 use crate::settings::ACCOUNT_HOSTS;
 use crate::text::{escape, quote_name, unescape};
-use crate::util::locked;
+use handle::locked;
 use kit::{Caller, Connection, Context};
 use sql_types::Error;
 use std::collections::{BTreeMap, BTreeSet};

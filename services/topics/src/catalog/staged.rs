@@ -42,7 +42,7 @@ impl Catalog {
         };
         let (topic, old) = self.db.transact(rename).await?;
         [staged, name].into_iter().for_each(|name| self.remember(name, None, None));
-        self.cache().all = None;
+        handle::locked(&self.cache).all = None;
         // No node may still have the old topic in its cache.
         self.db.sleep(CHANGES_NOTICED).await;
         if let Some(old) = old {

@@ -5,8 +5,9 @@
 
 use super::Waiting;
 use handle::db::Version;
+use handle::locked;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// When the newer generation has this many messages, the older one is dropped.
 const GENERATION_MAX: usize = 2_048;
@@ -20,7 +21,7 @@ pub struct Recent(Arc<Mutex<[Generation; 2]>>);
 
 impl Recent {
     pub fn insert(&self, topic: u128, half: Waiting, version: Version) {
-        let [newer, older] = &mut *self.generations();
+        let [newer, older] = &mut *locked(&self.0);
         if newer.len() >= GENERATION_MAX {
             *older = std::mem::take(newer);
         }
@@ -28,10 +29,6 @@ impl Recent {
     }
 
     pub fn take(&self, topic: u128, id: u128) -> Option<(Waiting, Version)> {
-        self.generations().iter_mut().find_map(|generation| generation.remove(&(topic, id)))
-    }
-
-    fn generations(&self) -> MutexGuard<'_, [Generation; 2]> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0).iter_mut().find_map(|generation| generation.remove(&(topic, id)))
     }
 }

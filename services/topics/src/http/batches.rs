@@ -10,7 +10,7 @@ use crate::held::Held;
 use crate::partition::committed;
 use crate::permissions::{MANAGE, READ};
 use crate::records::{Batch, Producer};
-use crate::{Error, Partition, Record, Topics, timestamps};
+use crate::{Partition, Record, Topics, timestamps};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, Query};
@@ -197,10 +197,7 @@ pub(super) async fn import(
 ) -> Answer {
     let partition = session.partition(&MANAGE, &name, index).await?;
     let (page, log): (Page, _) = (parse(body).await?, partition.log());
-    if page.id != format!("{:032x}", partition.topic().id) {
-        // The batches belong to another topic of the same name.
-        return Err(Error::NoSuchTopic(name).into());
-    }
+    super::check_id(&partition, &page.id)?;
     let check = |(offset, text): &(u64, String)| {
         exported(text).map(|(batch, count)| Incoming { offset: *offset, batch, count })
     };

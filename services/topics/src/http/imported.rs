@@ -9,7 +9,7 @@ use super::batches::{OwnRecords, exported};
 use super::{Answer, Failure, Session, invalid, parse};
 use crate::permissions::MANAGE;
 use crate::records::Batch;
-use crate::{Error, Partition, Topics, timestamps};
+use crate::{Partition, Topics, timestamps};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::Path;
@@ -48,9 +48,8 @@ pub(super) async fn store(
 ) -> Answer {
     let partition = session.partition(&MANAGE, &name, index).await?;
     let (page, log, topic): (Page, _, _) = (parse(body).await?, partition.log(), partition.topic());
-    if page.id != format!("{:032x}", topic.id) {
-        return Err(Error::NoSuchTopic(name).into());
-    } else if !topic.config.is_being_imported() {
+    super::check_id(&partition, &page.id)?;
+    if !topic.config.is_being_imported() {
         return Ok(Json(json!({"open": true})));
     }
     let (batches, mut done) = (page.batches()?, page.from);

@@ -7,8 +7,7 @@
 //! | `activity` | the sizes and rates of topics, and the lag of groups over time |
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
-//! | `sql_messages` | how far the messages of SQL have got in a partition, for backups |
-//! | `rounds` | restored batches that their senders must not send again |
+//! | `senders` | how far the messages of SQL and the rounds of senders have got, for backups |
 //! | `purges` | deleted topics that a restore is about to bring back |
 //! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
 //! | `groups` | `/v1/consumer-groups`: lag, resetting and importing offsets, deleting |
@@ -21,8 +20,7 @@ mod imported;
 mod outbox;
 mod purges;
 mod records;
-mod rounds;
-mod sql_messages;
+mod senders;
 #[cfg(test)]
 mod tests;
 
@@ -83,9 +81,9 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         )
         .route(
             "/v1/topics/{topic}/partitions/{partition}/sql-messages",
-            get(sql_messages::have_arrived).post(sql_messages::skip_deleted),
+            get(senders::have_arrived).post(senders::skip_deleted),
         )
-        .route("/v1/topics/{topic}/partitions/{partition}/rounds", post(rounds::note))
+        .route("/v1/topics/{topic}/partitions/{partition}/rounds", post(senders::note_round))
         .route("/v1/topics/{topic}/outbox", post(outbox::deliver))
         .route("/v1/partition-bounds", get(batches::bounds))
         .route("/v1/consumer-groups", get(groups::list))
@@ -135,6 +133,12 @@ async fn read_body(body: Body) -> Result<bytes::Bytes, Failure> {
 async fn parse<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
     serde_json::from_slice(&read_body(body).await?)
         .map_err(|error| invalid(format!("the body is not the expected JSON: {error}")))
+}
+
+/// Fails if a request is for another topic of the same name.
+fn check_id(partition: &Partition, id: &str) -> Result<(), Error> {
+    let crate::Topic { id: own, name, .. } = &**partition.topic();
+    if id == format!("{own:032x}") { Ok(()) } else { Err(Error::NoSuchTopic(name.clone())) }
 }
 
 fn invalid(message: impl Into<String>) -> Failure {

@@ -41,10 +41,11 @@ use crate::{Error, Result, Topic, Topics, lag};
 use base::codec::Reader;
 use handle::Pending;
 use handle::db::{Database, Range, Transaction};
+use handle::locked;
 pub(crate) use rows::BUCKET;
 use rows::{Entry, Keys};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use tail::Tail;
 
 /// The longest name of a group. Its dead letters' topic is named after it.
@@ -185,10 +186,6 @@ impl Queues {
             ))),
         }
     }
-
-    fn tails(&self) -> std::sync::MutexGuard<'_, BTreeMap<u128, Weak<Tail>>> {
-        self.tails.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Queue {
@@ -263,7 +260,7 @@ impl Queue {
 
     /// Tells the consumers that wait on this node. Those on other nodes find out by polling.
     fn wake(&self) {
-        if let Some(tail) = self.queues.tails().get(&self.topic.id).and_then(Weak::upgrade) {
+        if let Some(tail) = locked(&self.queues.tails).get(&self.topic.id).and_then(Weak::upgrade) {
             tail.wake();
         }
     }

@@ -3,10 +3,11 @@
 use super::{Queue, Queues};
 use crate::{Partition, Topic};
 use handle::db::log::Read;
+use handle::locked;
 use kit::resources::tasks::supervise;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -44,24 +45,20 @@ impl Tail {
     }
 
     pub fn turn(&self, queue: &Queue) -> Arc<tokio::sync::Mutex<Turn>> {
-        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = locked(&self.groups);
         if groups.len() >= 1_000 && !groups.contains_key(&queue.group) {
             groups.retain(|_, turn| Arc::strong_count(turn) > 1);
         }
         groups.entry(queue.group.clone()).or_default().clone()
     }
-
-    fn used(&self) -> std::sync::MutexGuard<'_, Duration> {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Queues {
     pub(super) fn tail(&self, topic: &Arc<Topic>) -> Arc<Tail> {
-        let (db, mut tails) = (self.topics.database(), self.tails());
+        let (db, mut tails) = (self.topics.database(), locked(&self.tails));
         let known = tails.get(&topic.id).and_then(Weak::upgrade);
         if let Some(tail) = known.filter(|tail| tail.ends.len() >= topic.partitions as usize) {
-            let mut used = tail.used();
+            let mut used = locked(&tail.used);
             // After that time, some of its tasks may have ended.
             if db.now() < *used + LINGER {
                 *used = db.now();
@@ -86,7 +83,7 @@ impl Queues {
 
     async fn follow(self, tail: Arc<Tail>, partition: Partition) {
         let (db, end) = (self.topics.database(), &tail.ends[partition.index() as usize]);
-        while db.now() < *tail.used() + LINGER {
+        while db.now() < *locked(&tail.used) + LINGER {
             let bounds = match end.load(Relaxed) {
                 u64::MAX => partition.bounds().await,
                 offset => {

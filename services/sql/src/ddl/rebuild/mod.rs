@@ -21,20 +21,20 @@
 mod batches;
 
 use super::operation::Operation;
-use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient, lock_as_owner};
 use super::{alter, copy, references, switch};
 use crate::catalog::stored::{Alteration, Rebuild, RowWork, StoredStatement, progress_key};
 use crate::catalog::{Catalog, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::scratch;
 use crate::session::Session;
-use crate::util::locked;
 use batches::{TAKEN_OVER, Worker, lock_progress};
+use handle::locked;
 use kit::resources::tasks::supervise;
 use kit::role::BUCKET as MARKS;
 use sql_query::schema::{Table, TableId};
 use sql_query::{layout, store_error};
-use sql_store::{Mode, NamedLock, Wait};
+use sql_store::{Mode, Wait};
 use sql_types::{Error, Result, SqlMode, TimeZone};
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,7 +72,7 @@ pub async fn start(
         now_micros: op.cx.now_micros,
     };
     let rebuild = Rebuild { id, rows, alteration, checks_generated, statement, has_failed: false };
-    let _owner = lock_as_owner(&op.session.store, id).await?;
+    let _owner = lock_as_owner(&op.session.store, &owner_lock(id)).await?;
     let marked = op.session.engine.store.database().set(&MARKS, mark(id), "").await;
     marked.map_err(|error| store_error(error.into()))?;
     let mut edit = op.edit().await?;
@@ -122,7 +122,7 @@ async fn take_over(
     id: TableId,
     removal_wait: Duration,
 ) -> Result<bool> {
-    let _owner = lock_as_owner(&engine.store.session(), id).await?;
+    let _owner = lock_as_owner(&engine.store.session(), &owner_lock(id)).await?;
     let Some(rebuild) = find(&*engine.newest_catalog().await?, old, id).cloned() else {
         return Ok(true);
     };
@@ -307,7 +307,6 @@ fn find<'a>(catalog: &'a Catalog, old: &Table, id: TableId) -> Option<&'a Rebuil
     catalog.table(&old.name)?.rebuild.as_deref().filter(|rebuild| rebuild.id == id)
 }
 
-async fn lock_as_owner(session: &sql_store::Session, id: TableId) -> Result<NamedLock> {
-    let name = format!("rebuild\0{}", id.0);
-    session.lock_name(name.as_bytes(), Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)
+fn owner_lock(id: TableId) -> Vec<u8> {
+    format!("rebuild\0{}", id.0).into_bytes()
 }

@@ -16,12 +16,12 @@ use crate::binlog;
 use crate::catalog::stored::progress_key;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
-use crate::ddl::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient};
+use crate::ddl::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient, lock_as_owner};
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::session::binlog::lacks_defaults;
-use crate::util::locked;
 use bytes::Bytes;
+use handle::locked;
 use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
@@ -107,7 +107,7 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
 
 async fn take_over(engine: &Arc<Engine>, table: &Table) -> Result<()> {
     let (owner, lock) = (engine.store.session(), owner_lock(table));
-    let _owner = owner.lock_name(&lock, Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
+    let _owner = lock_as_owner(&owner, &lock).await?;
     let mut session = Session::internal(Arc::clone(engine)).await?;
     session.refresh().await?;
     let Some(marked) =

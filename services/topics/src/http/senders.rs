@@ -1,7 +1,7 @@
-//! How far the messages of SQL commits have got in a partition, for backups.
+//! How far the messages of SQL commits and the [rounds](crate::rounds) of senders have got in a
+//! partition, for backups and restores.
 
-use super::{Answer, Session, parse};
-use crate::Error;
+use super::{Answer, Session, check_id, parse};
 use crate::commits::{self, Deleted};
 use crate::permissions::{MANAGE, READ};
 use axum::Json;
@@ -23,6 +23,13 @@ struct Restored {
     deleted: Deleted,
 }
 
+#[derive(Deserialize)]
+struct RestoredRound {
+    /// The topic's id.
+    id: String,
+    round: crate::Round,
+}
+
 /// Whether the partition has got the messages of all commits up to a timestamp.
 pub(super) async fn have_arrived(
     session: Session,
@@ -40,11 +47,22 @@ pub(super) async fn skip_deleted(
     Path((name, index)): Path<(String, u32)>,
     body: Body,
 ) -> Answer {
-    let log = session.partition(&MANAGE, &name, index).await?.id();
-    let restored: Restored = parse(body).await?;
-    if restored.id != format!("{:032x}", log.set) {
-        return Err(Error::NoSuchTopic(name).into());
-    }
-    restored.deleted.store(session.topics.database(), log).await?;
+    let partition = session.partition(&MANAGE, &name, index).await?;
+    let Restored { id, deleted } = parse(body).await?;
+    check_id(&partition, &id)?;
+    deleted.store(session.topics.database(), partition.id()).await?;
+    Ok(Json(json!({})))
+}
+
+/// Keeps a restored round's sender from appending it again.
+pub(super) async fn note_round(
+    session: Session,
+    Path((name, index)): Path<(String, u32)>,
+    body: Body,
+) -> Answer {
+    let partition = session.partition(&MANAGE, &name, index).await?;
+    let RestoredRound { id, round } = parse(body).await?;
+    check_id(&partition, &id)?;
+    round.note_restored(session.topics.database(), partition.id()).await?;
     Ok(Json(json!({})))
 }
