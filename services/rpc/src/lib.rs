@@ -35,6 +35,8 @@ mod reply;
 mod request_ids;
 mod thrift;
 
+pub use grpc::codec::Raw;
+
 use kit::{Context, Listener, Service, Started, Tab};
 use std::sync::Arc;
 

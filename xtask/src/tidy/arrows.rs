@@ -64,7 +64,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("sql-store", &["base", "handle", "kit", "sim"]),
     ("topics", &["base", "handle", "kit", "schemas", "sql-store", "sim"]),
     ("kafka", &["base", "handle", "kit", "topics", "sim"]),
-    ("rocketmq", &["base", "handle", "kit", "topics", "sim"]),
+    ("rocketmq", &["base", "handle", "kit", "rpc", "topics", "sim"]),
     ("chunks", &["base", "handle", "resources", "sim"]),
     ("files", &["base", "handle", "kit", "chunks", "topics", "sim"]),
     ("fs", &["base", "kit"]),

@@ -1,6 +1,5 @@
 //! The gRPC service. Errors travel in each response's `status`, not in gRPC's.
 
-mod codec;
 mod consumer;
 mod decode;
 mod login;
@@ -53,8 +52,7 @@ async fn serve(State(broker): State<Arc<Broker>>, request: Request) -> Response<
         let responses = responses.unwrap_or_else(|error| one(&status_only(Some(error))));
         Ok(tonic::Response::new(responses.map(Ok)))
     });
-    let mut grpc =
-        tonic::server::Grpc::new(codec::Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
+    let mut grpc = tonic::server::Grpc::new(rpc::Raw).max_decoding_message_size(REQUEST_BYTES_MAX);
     grpc.streaming(service, request).await.map(|body| tonic::body::Body::new(usage.pace(body)))
 }
 

@@ -1,4 +1,4 @@
-//! A codec that leaves messages encoded, because the methods decode them for both protocols.
+//! A codec that leaves messages encoded, so that one handler serves all methods.
 
 use bytes::{Buf, BufMut, Bytes};
 use tonic::Status;
@@ -8,6 +8,7 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 const BUFFER_BYTES: usize = 512;
 const YIELD_BYTES: usize = 32 << 10;
 
+/// The gRPC codec that leaves messages encoded.
 pub struct Raw;
 
 impl Codec for Raw {

@@ -1,6 +1,6 @@
 //! The gRPC service. tonic does the framing; messages pass through it as bytes.
 
-mod codec;
+pub mod codec;
 mod health;
 mod reflection;
 

@@ -3,6 +3,7 @@
 //! MySQL and MariaDB log a comment that they have skipped without its `!`, so those that are left
 //! have been executed. `/*U! … */` is code only for Underpin, and `/*M! … */` only for MariaDB.
 
+use crate::syntax::program::text;
 use sql_query::syntax::{VERSION, comment_starts};
 use sql_types::{Error, Result, SqlMode};
 
@@ -48,9 +49,7 @@ pub fn check(text: &[u8], mode: SqlMode, is_mariadb: bool) -> Result<()> {
 
 /// The version with which the body of a comment begins, and the number of its digits.
 fn version(body: &[u8]) -> Option<(u32, usize)> {
-    let digits = || body.iter().skip(1).take(6).take_while(|byte| byte.is_ascii_digit());
-    let number = digits().fold(0, |number, byte| number * 10 + u32::from(byte - b'0'));
-    (body.starts_with(b"!") && digits().count() >= 5).then(|| (number, digits().count()))
+    Some(text::version(body.strip_prefix(b"!")?)).filter(|(_, digits)| *digits > 0)
 }
 
 /// Whether a comment has code for Underpin other than the keyword that MySQL is meant to ignore.

@@ -13,7 +13,7 @@
 
 use super::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
 use super::operation::Operation;
-use super::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient, lock_as_owner};
+use super::retry::{OWNER_WAIT, RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
 use crate::catalog::stored::{self, progress_key};
 use crate::catalog::{Build, Catalog, StoredTable};
 use crate::engine::Engine;
@@ -21,7 +21,6 @@ use crate::schema::draft::Draft;
 use crate::schema::{columns, indexes};
 use crate::session::Session;
 use handle::locked;
-use kit::resources::tasks::supervise;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
 use sql_query::{TableWriter, layout, store_error};
@@ -72,19 +71,13 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
 pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     let tables = catalog.objects.values().filter_map(|object| object.as_table());
     for stored in tables.filter(|stored| stored.build.is_some()) {
-        if !locked(&engine.watched_builds).insert(identity(&stored.table)) {
+        let lock = owner_lock(&stored.table);
+        if !locked(&engine.watched).insert(lock.clone()) {
             continue;
         }
         let (engine, stored) = (Arc::clone(engine), Arc::clone(stored));
         engine.store.database().clone().spawn(async move {
-            let finish = || async {
-                while let Err(error) = take_over(&engine, &stored).await {
-                    tracing::debug!(%error, "an index build could not be taken over yet");
-                    tokio::time::sleep(5 * RETRY_PAUSE).await;
-                }
-            };
-            supervise("sql-build", finish).await;
-            locked(&engine.watched_builds).remove(&identity(&stored.table));
+            finish_watched(&engine, "sql-build", &lock, || take_over(&engine, &stored)).await;
         });
     }
 }

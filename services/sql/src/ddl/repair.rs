@@ -10,20 +10,18 @@
 //! No row changes, so the binlog gets nothing. Every step can be repeated: after a crash, the node
 //! that gets the repair's named lock begins that index again.
 
-use super::retry::{RETRY_PAUSE, is_transient, lock_as_owner};
+use super::retry::{RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::engine::Engine;
 use crate::session::Session;
 use bytes::Bytes;
 use kit::ClusterVersion;
-use kit::resources::tasks::supervise;
 use sql_query::revision::{REVISION, is_outdated, is_readable};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId, TableName};
 use sql_query::{Environment, TableWriter, store_error};
 use sql_store::{Isolation, Mode, Transaction, Wait};
 use sql_types::{Error, Result};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -62,19 +60,12 @@ struct Batch {
 
 /// Has the outdated indexes of a catalog repaired.
 pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
-    if needed(catalog).is_empty() || engine.is_repairing.swap(true, SeqCst) {
+    if needed(catalog).is_empty() || !handle::locked(&engine.watched).insert(OWNER_LOCK.into()) {
         return;
     }
     let engine = Arc::clone(engine);
     engine.store.database().clone().spawn(async move {
-        let repair = || async {
-            while let Err(error) = repair_all(&engine).await {
-                tracing::debug!(%error, "the repair of indexes has to begin again");
-                sleep(POLL).await;
-            }
-        };
-        supervise("sql-repair", repair).await;
-        engine.is_repairing.store(false, SeqCst);
+        finish_watched(&engine, "sql-repair", OWNER_LOCK, || repair_all(&engine)).await;
         watch(&engine, &engine.catalog.current());
     });
 }

@@ -16,7 +16,6 @@ use crate::statistics::Statistics;
 use crate::users::{Users, spread};
 use crate::util::now_micros;
 use kit::Context;
-use sql_query::schema::TableId;
 use sql_query::store_error;
 use sql_store::{Isolation, Store};
 use sql_topics::delivery::Delivery;
@@ -24,7 +23,7 @@ use sql_topics::tables::Tables;
 use sql_types::Result;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 use write_counts::WriteCounts;
@@ -55,14 +54,8 @@ pub struct Engine {
     pub statistics: Statistics,
     pub incidents: Arc<Incidents>,
     pub digests: Arc<Digests>,
-    /// The index builds that a task of this node waits for.
-    pub watched_builds: Mutex<BTreeSet<(TableId, u32)>>,
-    /// The tables whose rows this node repeats in the binlog if their statement does not.
-    pub watched_repeats: Mutex<BTreeSet<TableId>>,
-    /// The rebuilds that a task of this node waits for.
-    pub watched_rebuilds: Mutex<BTreeSet<TableId>>,
-    /// Whether a task of this node repairs outdated indexes, or waits to.
-    pub is_repairing: AtomicBool,
+    /// The named locks of the schema changes and repairs that this node is ready to take over.
+    pub watched: Mutex<BTreeSet<Vec<u8>>>,
     /// The port that the node tells its clients, once a session has been opened.
     pub port: OnceCell<u16>,
     on_new_catalog: CatalogHook,
@@ -92,10 +85,7 @@ impl Engine {
             processes,
             statistics: Statistics::new(context.metrics()),
             digests: Digests::start(&context.peers()),
-            watched_builds: Mutex::default(),
-            watched_repeats: Mutex::default(),
-            watched_rebuilds: Mutex::default(),
-            is_repairing: AtomicBool::new(false),
+            watched: Mutex::default(),
             port: OnceCell::new(),
             on_new_catalog,
             seen_version: AtomicU64::new(0),

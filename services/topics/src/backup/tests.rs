@@ -5,6 +5,8 @@ use crate::commits::{self, Cursor, Deleted, Stamp};
 use crate::compaction::compact;
 use crate::held::{CheckPolicy, Checker, Decision, Held, Waiting};
 use crate::records::{self, Batch, Compression};
+use crate::sender::Admission::Stamped;
+use crate::sender::Sender;
 use crate::tests::{partition, record};
 use crate::{Partition, Record, SERVICE, Topic, Topics};
 use axum::http::{Request, Response};
@@ -423,9 +425,9 @@ fn a_backup_has_the_transactions_and_rounds_that_its_snapshot_has() {
 fn a_backup_has_the_batches_of_the_sql_commits_in_its_snapshot_with_their_stamps() {
     let node = Node::new(&[]);
     let append = |key: &str, timestamp, sequence| {
-        let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
         let (records, stamp) = ([record(key, "v", 0)], Stamp { timestamp, sequence });
-        let appended = commits::append(&node.topics, &node.partition, &records, stamp, by);
+        let appended =
+            Sender::resume(9, 0, sequence).append(&node.partition, &records, Stamped(stamp));
         node.runtime.block_on(appended).unwrap();
     };
     // This one was restored from a cluster whose SQL data was left out.
@@ -452,9 +454,9 @@ fn deleted_before(start: u64, queued: u64, config: &[(&str, &str)]) -> Result<Op
     let node = Node::new(config);
     let (db, log) = (node.topics.database(), node.partition.id());
     let append = |timestamp, sequence, count| {
-        let by = handle::db::log::Producer { id: 9, epoch: 0, sequence, transaction: None };
         let (records, stamp) = (vec![record("k", "v", 0); count], Stamp { timestamp, sequence });
-        let appended = commits::append(&node.topics, &node.partition, &records, stamp, by);
+        let appended =
+            Sender::resume(9, 0, sequence).append(&node.partition, &records, Stamped(stamp));
         node.runtime.block_on(appended).unwrap();
     };
     append(1, 0, 1);

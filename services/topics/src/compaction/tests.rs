@@ -2,6 +2,8 @@ use super::*;
 use crate::Topic;
 use crate::catalog::TOPICS;
 use crate::records::{Batch, Compression, Producer};
+use crate::sender::Admission::Stamped;
+use crate::sender::Sender;
 use crate::tests::{offsets, partition, record, transact};
 use std::time::Duration;
 
@@ -149,9 +151,8 @@ async fn a_topic_of_an_earlier_version_has_no_active_segment_until_it_is_configu
 async fn the_last_stamp_outlives_its_records_and_no_consumer_sees_its_batch() {
     let (topics, partition) = partition(&COMPACT).await;
     for (sequence, kept) in [(0, 1), (1, 3)] {
-        let by = log::Producer { id: 9, epoch: 0, sequence, transaction: None };
         let (old, stamp) = ([record("k", "old", 9)], Stamp { timestamp: 7, sequence });
-        crate::commits::append(&topics, &partition, &old, stamp, by).await.unwrap();
+        Sender::resume(9, 0, sequence).append(&partition, &old, Stamped(stamp)).await.unwrap();
         partition.produce(&[record("k", "new", 5)]).await.unwrap();
         settle(&topics, &partition).await;
 
@@ -169,9 +170,8 @@ async fn the_last_stamp_outlives_its_records_and_no_consumer_sees_its_batch() {
 async fn the_headers_of_earlier_stamps_go_although_no_stamp_is_new() {
     let (topics, partition) = partition(&COMPACT).await;
     for (sequence, key) in [(0, "a"), (1, "b"), (2, "c")] {
-        let by = log::Producer { id: 9, epoch: 0, sequence, transaction: None };
         let (old, stamp) = ([record(key, "old", 0)], Stamp { timestamp: 7, sequence });
-        crate::commits::append(&topics, &partition, &old, stamp, by).await.unwrap();
+        Sender::resume(9, 0, sequence).append(&partition, &old, Stamped(stamp)).await.unwrap();
     }
     partition.produce(&[record("d", "new", 0)]).await.unwrap();
     settle(&topics, &partition).await;

@@ -92,7 +92,7 @@ pub async fn start(
 pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     for stored in catalog.objects.values().filter_map(|object| object.as_table()) {
         let Some(id) = stored.rebuild.as_ref().map(|rebuild| rebuild.id) else { continue };
-        if !locked(&engine.watched_rebuilds).insert(id) {
+        if !locked(&engine.watched).insert(owner_lock(id)) {
             continue;
         }
         let (engine, table) = (Arc::clone(engine), Arc::clone(&stored.table));
@@ -110,7 +110,7 @@ pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
             };
             supervise("sql-rebuild", finish).await;
             drop(engine.store.database().delete(&MARKS, mark(id)).await);
-            locked(&engine.watched_rebuilds).remove(&id);
+            locked(&engine.watched).remove(&owner_lock(id));
         });
     }
 }

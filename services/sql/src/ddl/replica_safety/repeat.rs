@@ -16,13 +16,12 @@ use crate::binlog;
 use crate::catalog::stored::progress_key;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
-use crate::ddl::retry::{OWNER_WAIT, RETRY_PAUSE, is_transient, lock_as_owner};
+use crate::ddl::retry::{OWNER_WAIT, RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::session::binlog::lacks_defaults;
 use bytes::Bytes;
 use handle::locked;
-use kit::resources::tasks::supervise;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -84,19 +83,13 @@ async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
 /// Has the rows of the marked tables in a catalog logged if their statements fail to.
 pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     for stored in catalog.tables().filter(|stored| stored.repeats_rows) {
-        if !locked(&engine.watched_repeats).insert(stored.table.id) {
+        let lock = owner_lock(&stored.table);
+        if !locked(&engine.watched).insert(lock.clone()) {
             continue;
         }
         let (engine, table) = (Arc::clone(engine), Arc::clone(&stored.table));
         engine.store.database().clone().spawn(async move {
-            let finish = || async {
-                while let Err(error) = take_over(&engine, &table).await {
-                    tracing::debug!(%error, "the rows of an altered table could not be logged yet");
-                    tokio::time::sleep(5 * RETRY_PAUSE).await;
-                }
-            };
-            supervise("sql-repeat", finish).await;
-            locked(&engine.watched_repeats).remove(&table.id);
+            finish_watched(&engine, "sql-repeat", &lock, || take_over(&engine, &table)).await;
             // A later statement may have marked the table while it counted as watched.
             if let Ok(catalog) = engine.newest_catalog().await {
                 watch(&engine, &catalog);
