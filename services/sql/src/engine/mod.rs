@@ -15,10 +15,7 @@ use crate::settings::MYSQL;
 use crate::statistics::Statistics;
 use crate::users::{Users, spread};
 use crate::util::now_micros;
-use ::replication::Identity;
-use ::replication::replica::{Coordinates, Replica};
 use kit::Context;
-use sql_query::schema::TableId;
 use sql_query::store_error;
 use sql_store::{Isolation, Store};
 use sql_topics::delivery::Delivery;
@@ -26,7 +23,7 @@ use sql_topics::tables::Tables;
 use sql_types::Result;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 use write_counts::WriteCounts;
@@ -57,14 +54,8 @@ pub struct Engine {
     pub statistics: Statistics,
     pub incidents: Arc<Incidents>,
     pub digests: Arc<Digests>,
-    /// The index builds that a task of this node waits for.
-    pub watched_builds: Mutex<BTreeSet<(TableId, u32)>>,
-    /// The tables whose rows this node repeats in the binlog if their statement does not.
-    pub watched_repeats: Mutex<BTreeSet<TableId>>,
-    /// The rebuilds that a task of this node waits for.
-    pub watched_rebuilds: Mutex<BTreeSet<TableId>>,
-    /// Whether a task of this node repairs outdated indexes, or waits to.
-    pub is_repairing: AtomicBool,
+    /// The named locks of the schema changes and repairs that this node is ready to take over.
+    pub watched: Mutex<BTreeSet<Vec<u8>>>,
     /// The port that the node tells its clients, once a session has been opened.
     pub port: OnceCell<u16>,
     on_new_catalog: CatalogHook,
@@ -94,10 +85,7 @@ impl Engine {
             processes,
             statistics: Statistics::new(context.metrics()),
             digests: Digests::start(&context.peers()),
-            watched_builds: Mutex::default(),
-            watched_repeats: Mutex::default(),
-            watched_rebuilds: Mutex::default(),
-            is_repairing: AtomicBool::new(false),
+            watched: Mutex::default(),
             port: OnceCell::new(),
             on_new_catalog,
             seen_version: AtomicU64::new(0),
@@ -136,21 +124,6 @@ impl Engine {
             self.store.database().spawn(async move { engine.scratch.sweep_once().await });
         }
         Ok(catalog)
-    }
-
-    /// The UUID and the id by which replicas know this cluster.
-    pub async fn identity(&self) -> Result<Identity> {
-        // A restore replaces the identity of a cluster that has no catalog yet.
-        if self.catalog.current().version == 0 {
-            return Identity::load(&self.store).await;
-        }
-        self.replication.identity.get_or_try_init(|| Identity::load(&self.store)).await.cloned()
-    }
-
-    /// The GTIDs of this cluster and those that it has applied.
-    pub async fn executed(&self) -> Result<Coordinates> {
-        let identity = self.identity().await?;
-        Replica::executed(&self.store.begin(Isolation::RepeatableRead), &identity).await
     }
 
     /// An id that is unique in the cluster, and rises on each node. A counter makes it unique, so
