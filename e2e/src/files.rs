@@ -102,7 +102,7 @@ impl FileServers {
     /// Runs the tests in one of the clients' files.
     pub fn pytest(&self, tests: &str) -> Command {
         let mut command = self.python();
-        command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider", tests]);
+        command.args(place::PYTEST).arg(tests);
         command
     }
 
@@ -162,10 +162,11 @@ pub fn tofu() -> PathBuf {
     })
 }
 
-/// Runs a program that must succeed, and returns what it printed.
+/// Runs a program that must succeed. Shows what it printed, and returns its standard output.
 pub fn succeed(command: &mut Command) -> String {
     let output = command.output().expect("the program starts");
     let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
     assert!(output.status.success(), "{command:?} failed:\n{out}\n{err}");
+    print!("{out}{err}");
     out.into_owned()
 }

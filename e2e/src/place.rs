@@ -78,6 +78,10 @@ pub fn python() -> PathBuf {
     env::var_os("UNDERPIN_PYTHON").unwrap_or_else(|| "python3".into()).into()
 }
 
+/// Python's arguments for pytest, which then leaves no files behind.
+pub const PYTEST: [&str; 7] =
+    ["-B", "-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"];
+
 /// The class path of `e2e/curator`: `UNDERPIN_CURATOR`, made by `cargo xtask e2e`.
 pub fn curator() -> String {
     env::var("UNDERPIN_CURATOR").expect("run this by `cargo xtask e2e`, which brings Curator")

@@ -151,7 +151,7 @@ impl SqlServers {
     /// Runs the tests in one of the clients' files.
     pub fn pytest(&self, tests: &str) -> Command {
         let mut command = self.client(place::python());
-        command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider", tests]);
+        command.args(place::PYTEST).arg(tests);
         command
     }
 }

@@ -245,6 +245,15 @@ impl Writer {
     }
 }
 
+/// Asserts that nothing acknowledged is lost, asked at every node.
+pub fn assert_kept(cluster: &dyn crate::cluster::Cluster, diaries: &[WriteHistory]) {
+    println!("{}", summary(diaries));
+    for address in cluster.addresses() {
+        let wrong = verify(address, diaries);
+        assert!(wrong.is_empty(), "asked at {address}:\n{}", wrong.join("\n"));
+    }
+}
+
 /// Compares what the writers were told with what the cluster holds; the complaints.
 pub fn verify(address: SocketAddr, diaries: &[WriteHistory]) -> Vec<String> {
     let mut conn = Conn::open(address, Duration::from_secs(30)).expect("a connection to verify by");

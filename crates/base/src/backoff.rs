@@ -21,6 +21,12 @@ impl Backoff {
         Backoff { pause: first, max }
     }
 
+    /// The pause after so many more attempts, in milliseconds, for a caller that stores their count.
+    pub fn millis_after(self, attempts: u32) -> u64 {
+        let doubled = self.pause.saturating_mul(2u32.saturating_pow(attempts));
+        doubled.min(self.max).as_millis() as u64
+    }
+
     /// Returns the next pause, and doubles the one after it.
     pub fn advance(&mut self) -> Duration {
         let doubled = (self.pause * 2).min(self.max);

@@ -61,8 +61,12 @@ impl Entry<'_> {
 
 /// Bytes as a text of JSON.
 fn quoted(bytes: &[u8]) -> String {
+    json_text(&String::from_utf8_lossy(&bytes[..bytes.len().min(NAME_BYTES_MAX)]))
+}
+
+pub(crate) fn json_text(letters: &str) -> String {
     let mut text = String::from('"');
-    for letter in String::from_utf8_lossy(&bytes[..bytes.len().min(NAME_BYTES_MAX)]).chars() {
+    for letter in letters.chars() {
         match letter {
             '"' | '\\' => text.extend(['\\', letter]),
             _ if is_formatting(letter) => text.push_str(&format!("\\u{:04x}", letter as u32)),

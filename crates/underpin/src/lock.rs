@@ -98,22 +98,15 @@ fn show(args: &Args) -> Done {
         say("nobody holds it");
         return Err(Failed::silent(Exit::No));
     };
-    for holder in items(holders) {
+    for holder in holders.items().unwrap_or_default() {
         let owner = field(holder, "owner").and_then(Value::text).unwrap_or("?");
         let fence = field(holder, "fence").and_then(Value::integer).unwrap_or_default();
         put(&format!("{owner}\tfence {fence}"))?;
     }
-    for waiting in field(&answer, "waiting").into_iter().flat_map(items) {
+    for waiting in field(&answer, "waiting").and_then(Value::items).unwrap_or_default() {
         put(&format!("{}\twaits", waiting.text().unwrap_or("?")))?;
     }
     Ok(())
-}
-
-fn items(value: &Value) -> &[Value] {
-    match value {
-        Value::Array(items) => items,
-        _ => &[],
-    }
 }
 
 /// A field of an answer, which is a map or, in the older protocol, a flat list.

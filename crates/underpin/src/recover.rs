@@ -296,8 +296,5 @@ fn bury(client: &mut Client, node: u64) -> Done {
 }
 
 fn items(value: Option<&Value>) -> &[Value] {
-    match value {
-        Some(Value::Array(items)) => items,
-        _ => &[],
-    }
+    value.and_then(Value::items).unwrap_or_default()
 }

@@ -1,11 +1,12 @@
 //! `underpin tree`: the coordination tree from a shell.
 
 use crate::cli::Done;
-use crate::report::{self, Exit, Failed, put, say};
+use crate::kv::given;
+use crate::report::{self, Failed, put, say};
 use crate::table::Table;
 use client::tree::{Acl, Mode, Stat, TreeClient, TreeError, code};
 use cmdline::tree::{Connect, below, failed};
-use std::io::{Read, Write};
+use std::io::Write;
 
 /// Read and change the coordination tree, which ZooKeeper clients see
 #[derive(Debug, clap::Subcommand)]
@@ -262,15 +263,4 @@ fn stat(args: &At) -> Done {
         table.row([what.to_owned(), value]);
     }
     put(table.text().trim_end())
-}
-
-/// Data from the command line, or stdin's bytes.
-fn given(data: &str) -> Result<Vec<u8>, Failed> {
-    if data != "-" {
-        return Ok(data.as_bytes().to_vec());
-    }
-    let mut bytes = Vec::new();
-    let read = std::io::stdin().read_to_end(&mut bytes);
-    read.map_err(|error| Failed::new(Exit::No, format!("cannot read stdin: {error}")))?;
-    Ok(bytes)
 }

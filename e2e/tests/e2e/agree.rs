@@ -6,6 +6,7 @@
 use serde_json::Value;
 use std::fs;
 use std::process::Command;
+use underpin_e2e::files::succeed;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::wait;
@@ -67,10 +68,7 @@ impl Parties {
         let parties = Parties { folder: Folder::new("agree"), flags };
         let mut list = String::new();
         for (name, port) in NAMES.into_iter().zip(place::ports(7)..) {
-            let output = parties.command().args(["--new-key", &format!("{name}.key")]).output();
-            let output = output.expect("underpin runs");
-            assert!(output.status.success(), "{output:?}");
-            let key = String::from_utf8_lossy(&output.stdout);
+            let key = succeed(parties.command().args(["--new-key", &format!("{name}.key")]));
             list += &format!("{name} 127.0.0.1:{port} {key}");
         }
         fs::write(parties.folder.join("parties.txt"), list).unwrap();

@@ -9,7 +9,7 @@ const PORTS: u16 = 64;
 
 pub fn pytest(arguments: &[&str]) -> Command {
     let mut command = Command::new(place::python());
-    command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
+    command.args(place::PYTEST);
     command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/archive"));
     command.env("UNDERPIN_BIN", place::underpin()).env("PYTHONDONTWRITEBYTECODE", "1");
     command.env("UNDERPIN_FIRST_PORT", place::ports(PORTS).to_string());
@@ -71,5 +71,5 @@ fn deep_points_are_right_in_unusual_states_of_a_cluster() {
 #[ignore = "deep tier"]
 fn deep_an_archive_survives_faults_of_nodes_archivers_and_its_location() {
     let mut command = pytest(&["-s", "deep_faults.py", "deep_large.py"]);
-    println!("{}", succeed(command.env("UNDERPIN_MINIO", minio())));
+    succeed(command.env("UNDERPIN_MINIO", minio()));
 }

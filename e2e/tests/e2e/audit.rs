@@ -21,7 +21,7 @@ fn run(service_writes: &str, tests: &str) {
         .set(&format!("auth.zookeeper_super={SUPER}"))
         .started();
     let mut pytest = Command::new(place::python());
-    pytest.args(["-B", "-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
+    pytest.args(place::PYTEST);
     pytest.args(["test_audit.py", "-k", tests]).envs([
         ("UNDERPIN_NODE", crate::users::node(&servers, 0)),
         ("UNDERPIN_PORTS", Value::from(ports).to_string()),

@@ -8,6 +8,7 @@ mod packets;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use underpin_e2e::cluster::Dev;
+use underpin_e2e::files::succeed;
 use underpin_e2e::network::said;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
@@ -142,11 +143,7 @@ fn balancers_know_what_each_ones_api_was_told() {
     };
     let _first = start(&apis[0]);
     let service = |api: &str, words: &[&str]| {
-        let mut command = Command::new(place::underpin());
-        let output = command.arg("service").args(words).args(["--api", api]).output();
-        let output = output.expect("it runs");
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        succeed(Command::new(place::underpin()).arg("service").args(words).args(["--api", api]))
     };
     // One that comes later learns it too.
     service(&apis[0], &["add", "web", "192.0.2.1:80", "--lease", "3s"]);

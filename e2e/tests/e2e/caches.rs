@@ -2,6 +2,7 @@
 
 use std::process::Command;
 use underpin_e2e::cluster::Servers;
+use underpin_e2e::files::succeed;
 use underpin_e2e::redis::Redis;
 use underpin_e2e::resp::{self, Conn, Reply};
 use underpin_e2e::{place, wait};
@@ -114,8 +115,7 @@ fn djangos_cache_runs_on_it_and_evictions_are_announced() {
     subscriber.accepted(&["SUBSCRIBE", "__keyevent@1__:evicted"]);
     let mut django = Command::new(place::python());
     django.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/redis_py/django_cache.py"));
-    let output = django.arg(servers.address(0).to_string()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    succeed(django.arg(servers.address(0).to_string()));
     let evicted = subscriber.receive().unwrap().items()[2].text();
     assert!(evicted.starts_with(":1:page:"), "{evicted}");
 }

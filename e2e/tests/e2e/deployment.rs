@@ -7,7 +7,7 @@ use underpin_e2e::place;
 
 fn pytest(program: &str) -> Command {
     let mut command = Command::new(place::python());
-    command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider", program]);
+    command.args(place::PYTEST).arg(program);
     command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/deployment"));
     command.env("UNDERPIN_BIN", place::underpin()).env("PYTHONDONTWRITEBYTECODE", "1");
     command
@@ -32,11 +32,11 @@ fn kubernetes() -> PathBuf {
 #[test]
 #[ignore = "deep tier"]
 fn deep_the_deployment_guide_leads_to_a_cluster_that_loses_no_write() {
-    println!("{}", succeed(pytest("test_machines.py").arg("-s")));
+    succeed(pytest("test_machines.py").arg("-s"));
 }
 
 #[test]
 #[ignore = "deep tier"]
 fn deep_the_helm_chart_is_installed_upgraded_and_repaired() {
-    println!("{}", succeed(pytest("test_chart.py").env("UNDERPIN_KUBERNETES", kubernetes())));
+    succeed(pytest("test_chart.py").env("UNDERPIN_KUBERNETES", kubernetes()));
 }

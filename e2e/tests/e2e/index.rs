@@ -1,17 +1,11 @@
 //! Real nodes move the index to Meta shards under load, and a large cluster serves through nodes that
 //! have neither the databases nor the tree.
 
+use crate::placement::until_done;
 use client::tree::TreeClient;
 use underpin_e2e::cluster::{self, Cluster, Servers};
-use underpin_e2e::resp::{self, Conn, Outcome, Reply};
+use underpin_e2e::resp::{self, Conn};
 use underpin_e2e::wait;
-
-fn until_done(conn: &mut Conn, words: &[&str]) -> Reply {
-    wait::until(words[0], wait::READY, || match conn.once(words) {
-        Outcome::Done(reply) => Some(reply),
-        _ => None,
-    })
-}
 
 fn levels(cluster: &Servers, node: usize) -> Vec<String> {
     let way = cluster.tell(node, &["shard", "locate", "key7", "--bucket", "orders"]);

@@ -1,13 +1,11 @@
 //! No client can freeze a node or take its memory. The checks are in `e2e/isolation`.
 
 use underpin_e2e::isolation::Node;
+use underpin_e2e::{files::succeed, place};
 
 fn pytest(node: &Node, words: &[&str]) {
     let mut python = node.python();
-    python.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]).args(words);
-    let output = python.output().expect("Python runs");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{words:?} failed:\n{said}");
+    succeed(python.args(place::PYTEST).args(words));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
+use underpin_e2e::files::succeed;
 use underpin_e2e::process::Process;
 use underpin_e2e::{http, place, resp, wait};
 
@@ -185,9 +186,7 @@ fn a_restarted_node_lists_a_broker_that_is_still_down() {
     let mut program = brokers.python("listed.py");
     let mut listed_by = |node| {
         let address = all.split(',').nth(node).unwrap();
-        let output = program.env("UNDERPIN_KAFKA", address).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        succeed(program.env("UNDERPIN_KAFKA", address)).trim().to_owned()
     };
     let servers = &mut brokers.servers;
     let files = [0, 1].map(|node| servers.data(node).join("services/listeners.json"));
@@ -327,11 +326,4 @@ impl Brokers {
             .env("UNDERPIN_KAFKA", &self.addresses);
         command
     }
-}
-
-fn succeed(command: &mut Command) {
-    let output = command.output().expect("the program runs");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{:?} failed:\n{said}", command.get_args());
-    println!("{said}");
 }

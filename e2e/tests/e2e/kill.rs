@@ -9,20 +9,11 @@ use std::time::{Duration, Instant};
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::outage::Outages;
 use underpin_e2e::place::number;
-use underpin_e2e::writers::{self, WriteHistory, Writers};
+use underpin_e2e::writers::{self, Writers};
 
 const WRITERS: usize = 32;
 /// How long a leader is frozen: longer than any lease.
 const FROZEN: Duration = Duration::from_secs(5);
-
-/// Asserts that the cluster kept its word, asked at every node.
-fn kept(cluster: &dyn Cluster, diaries: &[WriteHistory]) {
-    println!("{}", writers::summary(diaries));
-    for address in cluster.addresses() {
-        let wrong = writers::verify(address, diaries);
-        assert!(wrong.is_empty(), "asked at {address}:\n{}", wrong.join("\n"));
-    }
-}
 
 /// What is done to the leader.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +68,7 @@ fn kill_and_freeze(kills: usize, freezes: usize) {
     }
     let end = Instant::now();
     let diaries = load.finish();
-    kept(&cluster, &diaries);
+    writers::assert_kept(&cluster, &diaries);
 
     let acknowledged = diaries.iter().flat_map(|diary| diary.times.iter().copied()).collect();
     let outages = Outages::find(&times, acknowledged, end);
@@ -99,5 +90,5 @@ fn all_nodes_killed_at_once_under_load_lose_nothing() {
     }
     load.everyone(10);
     let diaries = load.finish();
-    kept(&cluster, &diaries);
+    writers::assert_kept(&cluster, &diaries);
 }

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 use underpin_e2e::cluster::Dev;
+use underpin_e2e::files::succeed;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::wait;
@@ -47,8 +48,5 @@ fn scenes() -> Vec<String> {
 }
 
 fn lab(arguments: &[&str]) -> String {
-    let output = Command::new(place::underpin()).arg("lab").args(arguments).output();
-    let output = output.expect("underpin runs");
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).expect("the output is UTF-8")
+    succeed(Command::new(place::underpin()).arg("lab").args(arguments))
 }

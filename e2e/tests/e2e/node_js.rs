@@ -2,14 +2,14 @@
 
 use std::process::Command;
 use underpin_e2e::cluster::Servers;
+use underpin_e2e::files::succeed;
 
 fn rounds_nothing(library: &str) {
     let servers = Servers::start(1);
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/node/numbers.js");
     let address = servers.address(0).to_string();
-    let output = Command::new("node").args([script, library, &address]).output().expect("Node.js");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "ids\ncursors\nversions\nsessions\n");
+    let said = succeed(Command::new("node").args([script, library, &address]));
+    assert_eq!(said, "ids\ncursors\nversions\nsessions\n");
 }
 
 #[test]

@@ -1,19 +1,14 @@
 //! Topics as tables, and one commit for a row and a message. The checks are in `e2e/one_commit`.
 
+use crate::archives;
 use std::process::Command;
 use underpin_e2e::files::succeed;
 use underpin_e2e::place;
 
-/// How many ports the programs may use for their servers.
-const PORTS: u16 = 64;
-
 fn pytest(arguments: &[&str]) -> Command {
-    let mut command = Command::new(place::python());
-    command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
-    command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/one_commit"));
+    let mut command = archives::pytest(arguments);
+    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/one_commit"));
     command.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/archive"));
-    command.env("UNDERPIN_BIN", place::underpin()).env("PYTHONDONTWRITEBYTECODE", "1");
-    command.env("UNDERPIN_FIRST_PORT", place::ports(PORTS).to_string());
     command
 }
 
@@ -39,5 +34,5 @@ fn deep_a_pipeline_counts_exactly_through_kills_pauses_and_restores() {
 #[ignore = "deep tier"]
 fn deep_a_pipeline_counts_exactly_through_many_faults() {
     let rounds = place::number("UNDERPIN_ROUNDS", 30).to_string();
-    println!("{}", succeed(pytest(&["-s", "test_pipeline.py"]).env("UNDERPIN_ROUNDS", rounds)));
+    succeed(pytest(&["-s", "test_pipeline.py"]).env("UNDERPIN_ROUNDS", rounds));
 }

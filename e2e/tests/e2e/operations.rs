@@ -6,7 +6,7 @@ use underpin_e2e::files::succeed;
 fn run(file: &str) {
     let mut command = pytest(&["-s", file]);
     command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/operations"));
-    println!("{}", succeed(command.env("PYTHONPATH", "../archive:../browser")));
+    succeed(command.env("PYTHONPATH", "../archive:../browser"));
 }
 
 #[test]

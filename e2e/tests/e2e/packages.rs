@@ -12,7 +12,7 @@ fn root() -> PathBuf {
 
 /// Adds the arguments of pytest to a command that starts Python.
 fn pytest(folder: &str, mut command: Command) -> Command {
-    command.args(["-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
+    command.args(place::PYTEST);
     command.current_dir(root().join(folder)).env("PYTHONDONTWRITEBYTECODE", "1");
     command.env("AWS_EC2_METADATA_DISABLED", "true");
     command

@@ -70,15 +70,6 @@ fn logged(cluster: &Servers, node: usize, words: &str) {
     });
 }
 
-fn kept(cluster: &Servers, load: Writers) {
-    let diaries = load.finish();
-    println!("{}", writers::summary(&diaries));
-    for address in cluster.addresses() {
-        let wrong = writers::verify(address, &diaries);
-        assert!(wrong.is_empty(), "asked at {address}:\n{}", wrong.join("\n"));
-    }
-}
-
 #[test]
 #[ignore = "deep tier"]
 fn deep_a_node_that_was_killed_is_back_over_tls_though_strangers_hold_the_port() {
@@ -102,7 +93,7 @@ fn deep_a_node_that_was_killed_is_back_over_tls_though_strangers_hold_the_port()
     drop(strangers);
     cluster::ready(&cluster);
     load.everyone(50);
-    kept(&cluster, load);
+    writers::assert_kept(&cluster, &load.finish());
     cluster::agree(&cluster);
 }
 
@@ -171,5 +162,5 @@ fn deep_a_running_cluster_changes_over_to_tls_and_grows() {
     secured(&cluster);
     load.everyone(20);
     cluster::ready(&cluster);
-    kept(&cluster, load);
+    writers::assert_kept(&cluster, &load.finish());
 }

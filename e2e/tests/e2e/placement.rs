@@ -24,7 +24,7 @@ fn shards(address: SocketAddr) -> Option<BTreeMap<i64, Vec<i64>>> {
     listed.items().iter().map(placed).collect()
 }
 
-fn until_done(conn: &mut Conn, words: &[&str]) -> Reply {
+pub fn until_done(conn: &mut Conn, words: &[&str]) -> Reply {
     wait::until(words[0], PATIENCE, || match conn.once(words) {
         Outcome::Done(reply) => Some(reply),
         _ => None,

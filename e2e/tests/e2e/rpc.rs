@@ -27,14 +27,12 @@ fn run(nodes: &RpcServers, command: &mut Command) {
 }
 
 fn succeed(command: &mut Command) {
-    let output = command.current_dir(ROOT).output().expect("the program starts");
-    let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    assert!(output.status.success(), "{command:?} failed:\n{out}\n{err}");
+    underpin_e2e::files::succeed(command.current_dir(ROOT));
 }
 
 fn pytest(tests: &str) -> Command {
     let mut command = Command::new(place::python());
-    command.args(["-B", "-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider", tests]);
+    command.args(place::PYTEST).arg(tests);
     command.env("PYTHONPATH", format!("{ROOT}/sdk/python/src"));
     command
 }

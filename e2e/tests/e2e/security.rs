@@ -10,7 +10,7 @@ const PORTS: u16 = 30;
 fn pytest(tests: &[&str]) {
     let mut python = Command::new(place::python());
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/security")).env_remove("AWS_PROFILE");
-    python.args(["-B", "-m", "pytest", "--quiet", "--tb=short", "-p", "no:cacheprovider"]);
+    python.args(place::PYTEST);
     python.env("UNDERPIN_BIN", place::underpin()).env("AWS_EC2_METADATA_DISABLED", "true");
     python.env("FIRST_PORT", place::ports(PORTS).to_string()).env("PORTS", PORTS.to_string());
     succeed(python.args(tests));

@@ -10,7 +10,7 @@ use underpin_e2e::{place, wait};
 fn compare(mysql_port: Option<u16>) {
     let nodes = SqlServers::start(1);
     let ports = [nodes.ports.start].into_iter().chain(mysql_port).map(|port| port.to_string());
-    print!("{}", succeed(nodes.client(place::python()).arg("privileges/compare.py").args(ports)));
+    succeed(nodes.client(place::python()).arg("privileges/compare.py").args(ports));
 }
 
 #[test]

@@ -60,11 +60,7 @@ fn tear(segment: &Path) {
 
 /// Asserts that nothing acknowledged is lost, wherever one asks.
 fn kept(cluster: &Servers, diaries: Vec<WriteHistory>) {
-    println!("{}", writers::summary(&diaries));
-    for address in cluster.addresses() {
-        let wrong = writers::verify(address, &diaries);
-        assert!(wrong.is_empty(), "asked at {address}:\n{}", wrong.join("\n"));
-    }
+    writers::assert_kept(cluster, &diaries);
     cluster::agree(cluster);
 }
 

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 use underpin_e2e::cluster::{Cluster, Servers, caught_up, leader_of};
+use underpin_e2e::files::succeed;
 use underpin_e2e::zookeeper::Server;
 use underpin_e2e::{place, process, wait};
 
@@ -19,18 +20,10 @@ fn script(name: &str) -> Command {
     command
 }
 
-/// What a script says that ends well.
-fn success(script: &mut Command) -> String {
-    let output = script.output().expect("it runs");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
-    said
-}
-
 #[test]
 fn kazoo_does_all_its_recipes() {
     let cluster = Servers::start(3);
-    let said = success(script("exercise.py").arg(hosts(&cluster)));
+    let said = succeed(script("exercise.py").arg(hosts(&cluster)));
     assert_eq!(said.lines().count(), 10, "{said}");
 }
 
@@ -44,7 +37,7 @@ fn clients_are_known_by_name_and_http_tells_of_them() {
         .set(&format!("auth.zookeeper_users_file={}", names.display()))
         .started();
     let (server, http) = (cluster.zookeeper(0).to_string(), cluster.http(0).to_string());
-    assert_eq!(success(script("known.py").args([server, http])), "known\n");
+    assert_eq!(succeed(script("known.py").args([server, http])), "known\n");
 }
 
 #[test]
@@ -71,7 +64,7 @@ fn deep_a_tree_moves_over_with_its_numbers_lists_and_quotas() {
     for expected in ["1 nodes belong to sessions", "/here", "1 nodes are larger", "/big"] {
         assert!(said.contains(expected), "{expected:?} is missing:\n{said}");
     }
-    assert_eq!(success(script("move.py").args(["check", &here])), "moved\n");
+    assert_eq!(succeed(script("move.py").args(["check", &here])), "moved\n");
 
     let open = |at: String| TreeClient::open(&[at], Duration::from_secs(20)).unwrap();
     let mut old = open(from.clone());

@@ -3,6 +3,7 @@
 use crate::destination::{Destination, Problem};
 use crate::lease::Lease;
 use crate::table::{Message, Outbox};
+use base::Backoff;
 use client::Channel;
 use kit::cli::report::say;
 use participant::{Result, Table};
@@ -16,8 +17,7 @@ const BATCH: usize = 256;
 /// After this time a batch begins no more deliveries, so that its results are soon stored.
 const BATCH_TIME: Duration = Duration::from_secs(5);
 /// The wait before a row's first retry. It doubles up to the cap.
-const RETRY_MS: u64 = 250;
-const RETRY_MS_MAX: u64 = 30_000;
+const RETRIES: Backoff = Backoff::millis(250, 30_000);
 /// The wait before the relay connects again, or asks for the lock again.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -83,7 +83,7 @@ impl Relay {
             }
             if delivered.is_empty() {
                 // This limits the rate of calls to a destination that is down.
-                std::thread::sleep(Duration::from_millis(RETRY_MS));
+                std::thread::sleep(Duration::from_millis(RETRIES.millis_after(0)));
             }
         }
     }
@@ -131,7 +131,7 @@ impl Relay {
         problem: Problem,
         reported: &mut String,
     ) -> Result<()> {
-        let delay_ms = (RETRY_MS << message.attempts.min(16)).min(RETRY_MS_MAX);
+        let delay_ms = RETRIES.millis_after(message.attempts);
         message.attempts += 1;
         message.failures += u32::from(!matches!(problem, Problem::Unavailable(_)));
         let (give_up, error) = match problem {

@@ -57,7 +57,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("coordinator", &["base", "handle", "kit", "sim"]),
     ("monitor", &["handle", "kit"]),
     ("benchmark", &["client", "kit", "fs"]),
-    ("outbox", &["client", "kit", "participant"]),
+    ("outbox", &["base", "client", "kit", "participant"]),
     ("thrift", &[]),
     ("rpc", &["base", "wire", "handle", "resp-client", "kit", "thrift"]),
     ("schemas", &["base", "handle", "kit", "thrift", "sim"]),

@@ -27,6 +27,7 @@ use crate::core::shard_ids::{KV, META, TREE};
 use crate::replica::scan::new_name;
 use api::leaderless::AlsoPaused;
 use api::{Call, Reply};
+use base::Backoff;
 use base::{Bytes, Failure, Mono, NodeId, ShardId};
 use state::kv::scan::{self, Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, Bucket, Outcome};
@@ -40,7 +41,7 @@ const PATIENCE_MS_MAX: u64 = 2_000;
 /// So many logs add a millisecond to that.
 const LOGS_PER_MS: u64 = 20;
 /// The shortest time between two attempts.
-const REST_MS: u64 = 50;
+const RESTS: Backoff = Backoff::millis(50, 800);
 
 /// The snapshots that are being opened.
 #[derive(Debug, Default)]
@@ -253,7 +254,7 @@ impl SnapshotReads {
         let Some(opening) = self.open.get_mut(&id) else { return };
         let (name, origin) = (std::mem::take(&mut opening.name), opening.origin);
         let nodes: BTreeSet<NodeId> = opening.shards.values().copied().flatten().collect();
-        let rest_ms = REST_MS << opening.tries.min(4);
+        let rest_ms = RESTS.millis_after(opening.tries);
         let again_at = now + Duration::from_millis(rest_ms + cx.core.random.below(rest_ms));
         opening.again_at = Some(again_at);
         let over = opening.until <= again_at;

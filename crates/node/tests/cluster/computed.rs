@@ -414,7 +414,7 @@ fn watch(prefix: &str, after: Option<u64>, wait_ms: u64) -> Call {
 }
 
 impl Cluster {
-    fn seen(&mut self, node: u64, call: Call) -> Seen {
+    pub fn seen(&mut self, node: u64, call: Call) -> Seen {
         match self.call(node, call) {
             Ok(Reply::Watch(seen)) => *seen,
             other => panic!("{other:?}"),

@@ -2,18 +2,11 @@
 
 use super::sharded::{batch, make, make_ordered, one, spans, split};
 use super::*;
-use api::watch::{Seen, Version, Watch, Watched};
+use api::watch::{Version, Watch, Watched};
 use state::kv::Condition;
 
 fn watch(bucket: Bucket, after: Option<Version>, wait_ms: u64) -> Call {
     Call::Watch(Box::new(Watch { bucket, keys: Watched::Prefix(text("job:")), after, wait_ms }))
-}
-
-fn seen(cluster: &mut Cluster, node: u64, call: Call) -> Seen {
-    match cluster.call(node, call) {
-        Ok(Reply::Watch(seen)) => *seen,
-        other => panic!("{other:?}"),
-    }
 }
 
 fn add(cluster: &mut Cluster, bucket: Bucket, key: &str) {
@@ -22,7 +15,7 @@ fn add(cluster: &mut Cluster, bucket: Bucket, key: &str) {
 
 /// Whether a transaction on the jobs takes place after this has happened between its reads and its write.
 fn survives(cluster: &mut Cluster, bucket: Bucket, between: impl FnOnce(&mut Cluster)) -> bool {
-    let Version::Each(shards) = seen(cluster, 2, watch(bucket, None, 0)).version else { panic!() };
+    let Version::Each(shards) = cluster.seen(2, watch(bucket, None, 0)).version else { panic!() };
     between(cluster);
     let on = |(shard, at)| Condition::on_shard(bucket, b"job:", shard, at);
     let ops = vec![(bucket, Op::Add(text("job:count"), 1)), (Bucket(0), Op::Add(text("n"), 1))];
@@ -57,7 +50,7 @@ fn a_transaction_conflicts_only_with_changes_inside_the_bounds_that_it_read() {
     let read = base::KeyRange { start: text("job:2"), end: Some(text("job:6")) };
     let keys = state::keyspace::guarded::Guarded::encode(&read);
     for key in ["job:1", "job:2", "job:3", "job:5z", "job:6", "job:7"] {
-        let Version::Each(shards) = seen(&mut cluster, 2, watch(bucket, None, 0)).version else {
+        let Version::Each(shards) = cluster.seen(2, watch(bucket, None, 0)).version else {
             panic!()
         };
         add(&mut cluster, bucket, key);
@@ -73,7 +66,7 @@ fn a_transaction_conflicts_only_with_changes_inside_the_bounds_that_it_read() {
 fn a_watcher_of_many_shards_sees_each_change_once_whoever_leads() {
     let mut cluster = Cluster::new(5, &Options::default());
     let bucket = make(&mut cluster, "jobs", 6, 3);
-    let mut version = seen(&mut cluster, 1, watch(bucket, None, 0)).version;
+    let mut version = cluster.seen(1, watch(bucket, None, 0)).version;
     for n in 0..20 {
         let keys = [format!("job:{n}:a"), format!("job:{n}:b")];
         keys.iter().for_each(|key| add(&mut cluster, bucket, key));
@@ -82,7 +75,7 @@ fn a_watcher_of_many_shards_sees_each_change_once_whoever_leads() {
         cluster.call(1, Call::Transfer { shard, to: None }).unwrap();
         cluster.run_until(cluster.now + 500 * MILLISECOND);
         let after = version.to_string().parse().unwrap();
-        let seen = seen(&mut cluster, 1 + n % 5, watch(bucket, Some(after), 20));
+        let seen = cluster.seen(1 + n % 5, watch(bucket, Some(after), 20));
         let mut told: Vec<Bytes> = seen.changes.into_iter().map(|change| change.key).collect();
         told.sort();
         assert!(told == keys && !seen.read_again, "{told:?}");
@@ -110,22 +103,22 @@ fn a_watcher_of_many_shards_waits_and_hears_of_a_split() {
     assert_eq!(cluster.status(NodeId(2)).requests_waiting, 0, "the other shards are called off");
 
     split(&mut cluster, "");
-    let again = seen(&mut cluster, 3, watch(bucket, Some(told.version), 0));
+    let again = cluster.seen(3, watch(bucket, Some(told.version), 0));
     assert!(again.read_again && again.changes.is_empty());
-    assert!(!seen(&mut cluster, 3, watch(bucket, Some(again.version), 30)).read_again);
+    assert!(!cluster.seen(3, watch(bucket, Some(again.version), 30)).read_again);
 }
 
 #[test]
 fn an_idle_shard_gives_up_history_for_new_shards() {
     let cluster = &mut Cluster::new(1, &Options::default());
     let bucket = make(cluster, "idle", 1, 1);
-    let start = seen(cluster, 1, watch(bucket, None, 0)).version;
+    let start = cluster.seen(1, watch(bucket, None, 0)).version;
     for _ in 0..8 {
         let pairs = vec![(text("job:1"), Bytes::from(vec![0; 1 << 19]))];
         one(cluster, 1, bucket, Op::SetMany { pairs, absent: false });
     }
-    assert!(!seen(cluster, 1, watch(bucket, Some(start.clone()), 0)).read_again);
+    assert!(!cluster.seen(1, watch(bucket, Some(start.clone()), 0)).read_again);
     // Its share of 64 MiB is now less than those 4 MiB.
     make(cluster, "new", 20, 1);
-    assert!(seen(cluster, 1, watch(bucket, Some(start), 0)).read_again);
+    assert!(cluster.seen(1, watch(bucket, Some(start), 0)).read_again);
 }

@@ -237,7 +237,7 @@ fn expiry(ttl: Option<Duration>) -> Vec<bytes::Bytes> {
 }
 
 /// A value from the command line, or stdin's bytes.
-fn given(value: &str) -> Result<Vec<u8>, Failed> {
+pub fn given(value: &str) -> Result<Vec<u8>, Failed> {
     if value != "-" {
         return Ok(value.as_bytes().to_vec());
     }

@@ -10,6 +10,7 @@ use std::process::Command;
 use std::thread;
 use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::files::succeed;
 use underpin_e2e::mysql::MySql;
 use underpin_e2e::redis::Redis;
 use underpin_e2e::{http, place, resp, wait};
@@ -172,12 +173,4 @@ fn python(script: &str, servers: &Servers, databases: &[Database]) -> Command {
 
 fn python_path() -> String {
     format!("{ROOT}/sdk/python/src:{ROOT}/examples/transfer")
-}
-
-fn succeed(command: &mut Command) -> String {
-    let output = command.output().expect("the program runs");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{:?} failed:\n{said}", command.get_args());
-    println!("{said}");
-    said
 }

@@ -126,7 +126,7 @@ fn grow(count: usize, size: usize, kills: usize) {
 
     let converged = wait::within(PATIENCE, || nodes.status().filter(has_converged));
     assert!(converged.is_some(), "{:#}", nodes.status().unwrap_or_default());
-    println!("{}", succeed(underpin().args(["fs", "status"])));
+    succeed(underpin().args(["fs", "status"]));
     assert_eq!(succeed(underpin().args(["fs", "degraded"])), "");
     assert!(!disks[1].exists());
     wait::until("the metric", PATIENCE, || {

@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(180);
 const MIB: u64 = 1 << 20;
 
 fn load(nodes: &FileServers, words: &[&str]) {
-    print!("{}", succeed(nodes.python().arg("load.py").args(words)));
+    succeed(nodes.python().arg("load.py").args(words));
 }
 
 fn volume_bytes(nodes: &FileServers) -> u64 {

@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use underpin_e2e::cluster::Dev;
+use underpin_e2e::files::succeed;
 use underpin_e2e::place;
 
 const REGENERATE: &str = "UPDATE=1 cargo xtask e2e reference";
@@ -54,10 +55,7 @@ fn page(title: &str, body: &str) -> String {
 }
 
 fn from_binary(page: &str) -> String {
-    let output = Command::new(place::underpin()).args(["manual", "--markdown", page]).output();
-    let output = output.expect("underpin runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    succeed(Command::new(place::underpin()).args(["manual", "--markdown", page]))
 }
 
 fn root() -> PathBuf {

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::database::{Database, Kind};
+use underpin_e2e::files::succeed;
 use underpin_e2e::process::Process;
 use underpin_e2e::{place, resp, wait};
 
@@ -171,11 +172,4 @@ fn orders(count: u32) {
     orders.end_input();
     assert!(orders.wait(Duration::from_secs(900)).success(), "{}", orders.log());
     println!("{kills} nodes killed: {}", orders.out().replace("progress\n", ""));
-}
-
-fn succeed(command: &mut Command) {
-    let output = command.output().expect("the program runs");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{said}");
-    println!("{said}");
 }

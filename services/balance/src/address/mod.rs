@@ -15,6 +15,7 @@ mod announce;
 use crate::cluster::{Claim, Cluster};
 use crate::config::Address;
 use announce::ArpSocket;
+use std::borrow::Borrow;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -128,12 +129,14 @@ fn add(about: &Address, seconds: u64) -> [String; 9] {
     [a, b, c, d, e, f, g, "preferred_lft".to_owned(), seconds]
 }
 
-fn ip<T: AsRef<std::ffi::OsStr>>(words: &[T]) -> Result<String, String> {
+pub(crate) fn ip<T: AsRef<std::ffi::OsStr> + Borrow<str>>(words: &[T]) -> Result<String, String> {
     let run = Command::new("ip").args(words).output();
     let run = run.map_err(|error| format!("cannot run ip: {error} (Debian: iproute2)"))?;
     match run.status.success() {
         true => Ok(String::from_utf8_lossy(&run.stdout).into_owned()),
-        false => Err(format!("ip: {}", String::from_utf8_lossy(&run.stderr).trim())),
+        false => {
+            Err(format!("ip {}: {}", words.join(" "), String::from_utf8_lossy(&run.stderr).trim()))
+        }
     }
 }
 

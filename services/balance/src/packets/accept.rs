@@ -5,7 +5,6 @@
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::process::Command;
 
 /// Answer only for addresses of the interface that is asked (1), and name only those when asking (2).
 const SILENCE: [(&str, &str); 2] = [("arp_ignore", "1"), ("arp_announce", "2")];
@@ -54,14 +53,5 @@ impl Drop for Accepting {
 }
 
 fn ip(verb: &str, address: Ipv4Addr) -> Result<(), String> {
-    let run =
-        Command::new("ip").args(["address", verb, &format!("{address}/32"), "dev", "lo"]).output();
-    let run = run.map_err(|error| format!("cannot run ip: {error} (Debian: iproute2)"))?;
-    match run.status.success() {
-        true => Ok(()),
-        false => {
-            let said = String::from_utf8_lossy(&run.stderr);
-            Err(format!("ip address {verb} {address}/32 dev lo: {}", said.trim()))
-        }
-    }
+    crate::address::ip(&["address", verb, &format!("{address}/32"), "dev", "lo"]).map(drop)
 }

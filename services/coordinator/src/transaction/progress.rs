@@ -316,7 +316,8 @@ fn retry_interval_ms(txn: &Transaction, policy: &Policy) -> u64 {
 
 /// The interval, doubled for each error after the first and capped, less up to a quarter of jitter.
 fn backoff_ms(interval_ms: u64, errors: u32, context: &Context<'_>) -> u64 {
-    let doubled = interval_ms.saturating_mul(1 << errors.saturating_sub(1).min(32));
-    let capped = doubled.min(context.policy.retry_interval_max_ms.max(interval_ms)).max(1);
+    let pauses =
+        base::Backoff::millis(interval_ms, context.policy.retry_interval_max_ms.max(interval_ms));
+    let capped = pauses.millis_after(errors.saturating_sub(1)).max(1);
     capped - (context.random)() % (capped / 4 + 1)
 }

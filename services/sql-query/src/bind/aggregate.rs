@@ -7,7 +7,7 @@ use super::convertible::convertible;
 use super::select::position;
 use crate::ir::{AggregateCall, Expr, Slot, SortKey, all_same};
 use crate::plan::Slots;
-use crate::syntax::{Call, tree as ast};
+use crate::syntax::tree as ast;
 use crate::values::literal_value;
 
 /// The aggregates of one query.
@@ -98,11 +98,8 @@ impl<'a> Binder<'a> {
             types.truncate(1);
         }
         let aggregate = Aggregate::resolve(&name, &types, self.cx)?;
-        self.bindings.effects.calls.extend(match &*name {
-            "group_concat" => Some(Call::GroupConcat),
-            "json_arrayagg" => Some(Call::JsonArrayAgg),
-            _ => None,
-        });
+        self.bindings.effects.concatenates_rows |=
+            matches!(&*name, "group_concat" | "json_arrayagg");
         let mut args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
         // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
         if !distinct && call.over.is_none() {

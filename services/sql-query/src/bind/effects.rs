@@ -1,17 +1,16 @@
 //! What the expressions of a statement depend on or do, besides reading rows.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use sql_types::Type;
 
 use super::BoundCall;
-use crate::syntax::Call;
 
 /// It covers all expressions that have been bound so far, also those of views.
 #[derive(Default)]
 pub(crate) struct Effects {
-    /// The aggregates that depend on the order of rows.
-    pub calls: BTreeSet<Call>,
+    /// Whether an aggregate depends on the order of rows.
+    pub concatenates_rows: bool,
     /// All calls, if they are wanted.
     pub log: Option<Vec<BoundCall>>,
     /// Whether the plan depends on the values or types of variables.

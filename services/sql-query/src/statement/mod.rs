@@ -3,7 +3,7 @@
 mod estimate;
 mod explain;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +27,6 @@ use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::settings::Enclosing;
 use crate::stack::with_stack;
-use crate::syntax::Call;
 use crate::syntax::statement::{
     Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
 };
@@ -78,8 +77,7 @@ pub struct Plan {
     explain: Option<(Explain, Vec<ResultColumn>)>,
     slot_count: usize,
     usage: Usage,
-    /// The aggregates that depend on the order of rows.
-    calls: BTreeSet<Call>,
+    concatenates_rows: bool,
     calls_functions: bool,
     is_plain_query: bool,
     /// Whether it is a query of one table with FORCE INDEX.
@@ -207,7 +205,7 @@ impl Statement {
             slot_count: bindings.slots.count(),
             usage: bindings.usage,
             calls_functions: bindings.effects.calls_functions(),
-            calls: bindings.effects.calls,
+            concatenates_rows: bindings.effects.concatenates_rows,
             is_plain_query: matches!(self.0.body, Body::Query(_)) && self.1.is_none(),
             forces_index: estimate::forces_index(&self.0.body),
             parameters: bindings.parameters,
@@ -357,9 +355,9 @@ impl Plan {
         self.is_plain_query
     }
 
-    /// Returns whether the statement or one of its views has such a call.
-    pub fn has_call(&self, call: Call) -> bool {
-        self.calls.contains(&call)
+    /// Returns whether the statement or one of its views has GROUP_CONCAT or JSON_ARRAYAGG.
+    pub fn concatenates_rows(&self) -> bool {
+        self.concatenates_rows
     }
 
     /// Returns the writer of an INSERT or REPLACE, which obeys the view that the statement names,

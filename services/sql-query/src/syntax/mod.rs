@@ -36,15 +36,6 @@ pub use transcode::{ascii_outline, transcode};
 /// How deep parentheses and expressions may nest. Chains of AND or OR count as one level.
 pub(crate) const DEPTH_MAX: usize = 256;
 
-/// An aggregate whose result depends on the order of rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Call {
-    /// GROUP_CONCAT.
-    GroupConcat,
-    /// JSON_ARRAYAGG.
-    JsonArrayAgg,
-}
-
 /// Returns MySQL's error 1064 for a fault at `offset` in `sql`.
 pub fn syntax_error(sql: &[u8], offset: usize) -> Error {
     let (before, after) = sql.split_at(offset.min(sql.len()));

@@ -50,16 +50,8 @@ fn with_json_as_text(mut text: Vec<u8>, mode: SqlMode) -> Result<Vec<u8>> {
     Ok(text)
 }
 
-pub fn changes(definition: &Definition) -> &[Change] {
-    match definition {
-        Definition::CreateTable(table) => &table.changes,
-        Definition::AlterTable(_, changes) => changes,
-        _ => &[],
-    }
-}
-
 pub fn columns(definition: &Definition) -> impl Iterator<Item = &ColumnSpec> {
-    changes(definition).iter().filter_map(|change| match change {
+    definition.changes().iter().filter_map(|change| match change {
         Change::AddColumn(column, _) | Change::ReplaceColumn(_, column, _) => Some(column),
         _ => None,
     })

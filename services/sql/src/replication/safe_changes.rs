@@ -3,7 +3,7 @@
 //! Any other fails with [`UNCERTAIN`], and the replica then copies its table again. So nothing is
 //! lost by leaving a case off the list, and no check looks at the values of a row.
 
-use super::definitions::{changes, columns};
+use super::definitions::columns;
 use super::determinism::{is_word, varying_part};
 use super::{collations, engines, renames, settings, virtuals};
 use crate::binlog::generated;
@@ -40,7 +40,7 @@ pub async fn check(
     let is_from_cluster = query.settings.contains(&Setting::Cluster);
     if !is_from_cluster {
         require(unusual_setting(query, definition, tokens))?;
-        collations::check_options(query, changes(definition))?;
+        collations::check_options(query, definition.changes())?;
     }
     match definition {
         Definition::CreateTable(table) => {
@@ -104,7 +104,7 @@ fn unusual_setting(
         }
         _ => None,
     };
-    let has_default = changes(definition).iter().any(|it| it.new_default().is_some());
+    let has_default = definition.changes().iter().any(|it| it.new_default().is_some());
     let is_read_otherwise = query.is_mariadb
         && has_default
         && (settings::rounds_fractions(query) || has_own_default(query, definition, tokens));
@@ -127,7 +127,7 @@ fn has_own_default(query: &Query, definition: &Definition, tokens: &[TokenWithSp
         first.is_some_and(|it| is_any(it, words))
     };
     let has_hex = query.text.windows(2).any(|it| it.eq_ignore_ascii_case(b"x'"));
-    has_hex && changes(definition).iter().any(is_hex)
+    has_hex && definition.changes().iter().any(is_hex)
         || (1..tokens.len()).any(|at| is_word(&tokens[at - 1], "DEFAULT") && is_own(at))
 }
 

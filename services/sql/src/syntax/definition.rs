@@ -23,6 +23,17 @@ pub enum Definition {
     Program(Box<super::program::ProgramChange>),
 }
 
+impl Definition {
+    /// The clauses of CREATE TABLE or ALTER TABLE.
+    pub fn changes(&self) -> &[Change] {
+        match self {
+            Definition::CreateTable(table) => &table.changes,
+            Definition::AlterTable(_, changes) => changes,
+            _ => &[],
+        }
+    }
+}
+
 pub struct CreateView {
     pub name: Name,
     pub existing: ExistingView,

@@ -129,7 +129,7 @@ impl Tree {
 
     fn json(&self) -> String {
         match self {
-            Text(text) => quoted(text),
+            Text(text) => crate::audit::json_text(text),
             Number(number) => number.to_string(),
             Truth(truth) => truth.to_string(),
             Nothing => "null".to_owned(),
@@ -216,19 +216,4 @@ fn tree_of_shard(shard: &ShardStatus) -> Tree {
         ("snapshots_sent", number(shard.snapshots_sent)),
         ("snapshots_installed", number(shard.snapshots_installed)),
     ])
-}
-
-fn quoted(text: &str) -> String {
-    let mut quoted = String::from("\"");
-    for character in text.chars() {
-        match character {
-            '"' | '\\' => quoted.extend(['\\', character]),
-            character if u32::from(character) < 0x20 => {
-                quoted.push_str(&format!("\\u{:04x}", u32::from(character)));
-            }
-            character => quoted.push(character),
-        }
-    }
-    quoted.push('"');
-    quoted
 }

@@ -19,6 +19,7 @@ use crate::cluster::GONE;
 use crate::core::Origin;
 use crate::core::shard_ids::META;
 use api::Call;
+use base::Backoff;
 use base::{Failure, Incarnation, Key, Mono, NodeId, NotDone};
 use protocols::paxos::{self, Acceptor, Ballot, Fate};
 use state::Command as Logged;
@@ -31,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The longest pause after a first try that others got in the way of; twice as long after each further one.
-const PAUSE_MS: u64 = 4;
+const PAUSES: Backoff = Backoff::millis(4, 256);
 /// Keys that are agreed on at a time when a bucket moves.
 const MOVED_AT_ONCE: usize = 64;
 
@@ -243,7 +244,7 @@ impl Proposer {
     /// Somebody else is at it: goes on after a pause.
     fn rest(&mut self, cx: &mut Context, id: u64) {
         let Some(it) = self.tries.get_mut(&id) else { return };
-        let longest = PAUSE_MS << it.count.min(6);
+        let longest = PAUSES.millis_after(it.count);
         let pause = Duration::from_micros(cx.core.random.between(200, 1_000 * longest));
         it.again_at = Some(cx.core.now.mono + pause);
     }

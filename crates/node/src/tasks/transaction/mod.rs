@@ -30,6 +30,7 @@ use crate::core::shard_ids::KV;
 use crate::core::{Followup, Origin};
 use crate::router::streams::OUTCOME_PATIENCE;
 use api::{Call, Reply, Request, channel, trace};
+use base::Backoff;
 use base::{Bytes, Failure, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use guards::{Covered, Guards, Span, span_of};
 use known_rows::Known;
@@ -47,7 +48,7 @@ use std::time::Duration;
 /// How long a step may take. Locks of a silent transaction are released later than that.
 const TIME: Duration = Duration::from_secs(8);
 /// The longest pause before a retry.
-const REST_MS_MAX: u64 = 64;
+const RESTS: Backoff = Backoff::millis(1, 64);
 /// How often a blocking command that found nothing tries again, and a fence that has failed.
 const AGAIN: Duration = Duration::from_millis(50);
 
@@ -691,7 +692,7 @@ impl Transactions {
             return self.end(cx, id, Err(Failure::NotDone(NotDone::Busy { retry_after_ms: 100 })));
         }
         transaction.tries += 1;
-        let most_ms = (1 << transaction.tries.min(6)).min(REST_MS_MAX);
+        let most_ms = RESTS.millis_after(transaction.tries);
         let rest = Duration::from_micros(cx.core.random.below(1_000 * most_ms));
         transaction.again_at = Some(now + rest);
     }

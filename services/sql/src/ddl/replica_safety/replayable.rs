@@ -33,7 +33,7 @@ pub fn check(op: &Operation, definition: &Definition) -> Result<()> {
         Definition::Program(change) => check_program(&change.action, mode),
         _ => {
             check_attributes(definition)?;
-            clause(changes(definition)).map_or(Ok(()), |it| check_partitions(it, mode))
+            clause(definition.changes()).map_or(Ok(()), |it| check_partitions(it, mode))
         }
     }
 }
@@ -66,16 +66,8 @@ fn applies(op: &Operation) -> bool {
     variables.logs_changes && !variables.is_restoring && !op.session.replay.is_replicated()
 }
 
-fn changes(definition: &Definition) -> &[Change] {
-    match definition {
-        Definition::CreateTable(table) => &table.changes,
-        Definition::AlterTable(_, changes) => changes,
-        _ => &[],
-    }
-}
-
 fn check_attributes(definition: &Definition) -> Result<()> {
-    for change in changes(definition) {
+    for change in definition.changes() {
         if let Change::AddColumn(column, _) | Change::ReplaceColumn(_, column, _) = change
             && column.is_generated_late
         {
@@ -161,7 +153,7 @@ fn check_statement(
     {
         return Err(Error::new(1351, "View's SELECT contains a variable or parameter"));
     }
-    for change in changes(definition) {
+    for change in definition.changes() {
         let (Change::AddColumn(column, _) | Change::ReplaceColumn(_, column, _)) = change else {
             continue;
         };

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use replication::replica::{Target, ViewFindings};
 use sql_query::schema::{TableName, View};
 use sql_query::syntax::tokenize;
-use sql_query::{BoundCall, Call, Privilege};
+use sql_query::{BoundCall, Privilege};
 use sql_types::{Collation, Result, SqlMode};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -137,14 +137,12 @@ fn inspect(session: &mut Session, query: &str) -> Result<Effect> {
     let (plan, asked) = session.plan(&statement, &cx, &[]);
     let (plan, calls) = (plan?, statement.calls(session, &cx)?);
     let tables = plan.named_tables().map(|(table, _)| table.name.clone()).collect();
-    let joins_rows =
-        [Call::GroupConcat, Call::JsonArrayAgg].into_iter().any(|it| plan.has_call(it));
     let dependency = repeatable::ungrouped_column(session, &statement)?
         .or_else(|| session_part(session, &asked, &calls, cx.collation))
         .or_else(|| varying_part(&tokens))
         .or_else(|| repeatable::differing_part(&tokens))
         .or_else(|| repeatable::differing_call(&calls))
-        .or_else(|| joins_rows.then(|| "the order of rows in an aggregate".into()));
+        .or_else(|| plan.concatenates_rows().then(|| "the order of rows in an aggregate".into()));
     let has_effects = !plan.is_plain_query()
         || plan.calls_functions()
         || plan.locks_for_update()
