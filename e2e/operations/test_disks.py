@@ -54,18 +54,46 @@ def lists_services(cluster, heading):
     return all(f"\n{name} " in table for name in ["sql", "topics", "files"])
 
 
+def on_small_disks(stack, folder):
+    """Returns a cluster and its disks. The first one is full long before the others."""
+    disks = []
+
+    def prepare(home):
+        disks.append(mount(stack, home / "disk", "128m" if disks else "96m"))
+        (home / "disk/data").mkdir()
+        (home / "data").symlink_to("disk/data")
+
+    return stack.enter_context(Cluster(folder, 3, SETTINGS, prepare)), disks
+
+
+def test_a_full_node_refuses_a_deleted_user(tmp_path):
+    with contextlib.ExitStack() as stack:
+        cluster, disks = on_small_disks(stack, tmp_path)
+        other = cluster.redis(node=1)
+
+        def logs_in():
+            return succeeds(cluster.redis().execute_command, "AUTH", "ann", "secret")
+
+        other.execute_command("ACL", "SETUSER", "ann", "on", ">secret", "+@all")
+        until("the user", logs_in)
+        cluster.processes[0].kill()
+        # It will need a snapshot, and have no room to store one.
+        for _ in range(100):
+            until("a write", lambda: succeeds(other.set, "key", os.urandom(CHUNK)))
+        for reserve in [disks[0] / "data/tables/reserve", *disks[0].glob("data/wal/spare-*")]:
+            reserve.unlink()
+        fill(disks[0])
+        cluster.start(0)
+        until("the user", logs_in)
+        await_problem(cluster, "the disk of n1")
+        other.execute_command("ACL", "DELUSER", "ann")
+        until("the refusal", lambda: not logs_in())
+
+
 @pytest.mark.parametrize("cause", ["table", "topic", "file"])
 def test_full_disks(tmp_path, cause):
     with contextlib.ExitStack() as stack:
-        disks, archive = [], tmp_path / "archive"
-
-        def on_a_small_disk(home):
-            # The first disk is full long before the others.
-            disks.append(mount(stack, home / "disk", "128m" if disks else "96m"))
-            (home / "disk/data").mkdir()
-            (home / "data").symlink_to("disk/data")
-
-        cluster = stack.enter_context(Cluster(tmp_path, 3, SETTINGS, on_a_small_disk))
+        (cluster, disks), archive = on_small_disks(stack, tmp_path), tmp_path / "archive"
         services = Services(cluster)
         tables = ["big (id SERIAL, v LONGBLOB)", "small (id SERIAL)", "old (id SERIAL)"]
         cluster.sql(*[f"CREATE TABLE shop.{table}" for table in tables])

@@ -17,8 +17,9 @@ use tokio::runtime::{Builder, Runtime};
 
 /// How long a strong reading may take; a node without a quorum then goes by what it has itself.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long to wait for a change at a time. The next watch leaves a replica that a full disk has stopped.
-const WATCH_MS: u64 = 2_000;
+/// The users are read this often even if no change is seen. A watch sees only this node's replica,
+/// which may be far behind, for example on a full disk.
+const WATCH_MS: u64 = 5_000;
 /// How long until something is tried again that went wrong.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -101,16 +102,12 @@ fn hear(book: &Book, cluster: &Cluster, runtime: &Runtime) {
             Call::Watch(Box::new(Watch { bucket: BUCKET, keys, after: after.clone(), wait_ms }));
         let within = Duration::from_millis(wait_ms) + PATIENCE;
         match runtime.block_on(cluster.call(watch, Consistency::Eventual, within)) {
-            Ok(Reply::Watch(seen)) => {
-                if after.is_none() || seen.read_again || !seen.changes.is_empty() {
-                    book.read_again();
-                }
-                after = Some(seen.version);
-            }
+            Ok(Reply::Watch(seen)) => after = Some(seen.version),
             Ok(_) | Err(Failure::NotDone(_) | Failure::Unknown | Failure::Refused(_)) => {
                 std::thread::sleep(PAUSE);
             }
         }
+        book.read_again();
     }
 }
 
