@@ -45,6 +45,8 @@ struct Outgoing {
     next: u64,
     /// Sent and not acknowledged.
     unacknowledged: VecDeque<(u64, Bytes)>,
+    /// The receiver has taken a chunk. A full disk refuses many offers, which are not logged.
+    is_accepted: bool,
     /// The scan waits for room in the window, or for the rate limit.
     paused: bool,
     /// While the rate limit applies: how the shard's log has grown.
@@ -97,12 +99,12 @@ impl Sender {
             hash: StateHash::new(),
             next: 0,
             unacknowledged: VecDeque::new(),
+            is_accepted: false,
             paused: false,
             limited: is_limited.then_some(growth),
             progress_at: core.now.mono,
             repeated_at: core.now.mono,
         };
-        tracing::info!(node = %core.me, shard = %id, %index, "sending a snapshot to {to} on {node}");
         self.outgoing.insert((id, to), outgoing);
     }
 
@@ -175,6 +177,10 @@ impl Sender {
         if next == REFUSED {
             return self.end(core, shards, scans, (id, to), false);
         }
+        if !std::mem::replace(&mut outgoing.is_accepted, true) {
+            let Outgoing { index, node, .. } = outgoing;
+            tracing::info!(node = %core.me, shard = %id, %index, "sending a snapshot to {to} on {node}");
+        }
         outgoing.progress_at = core.now.mono;
         while outgoing.unacknowledged.front().is_some_and(|(number, _)| *number < next) {
             outgoing.unacknowledged.pop_front();
@@ -198,7 +204,9 @@ impl Sender {
         let Some(outgoing) = self.outgoing.remove(&(id, to)) else { return };
         scans.cancel(core, outgoing.scan);
         let index = outgoing.index;
-        tracing::info!(node = %core.me, shard = %id, %index, delivered, "snapshot to {to} ended");
+        if outgoing.is_accepted {
+            tracing::info!(node = %core.me, shard = %id, %index, delivered, "snapshot to {to} ended");
+        }
         if let Some(shard) = shards.get_mut(&id) {
             shard.snapshot_outcome(core, to, index, delivered);
         }
