@@ -106,6 +106,16 @@
 //!     for every 50th i from the round's number on: HSET busy-hash f<i> new, ZINCRBY busy-scores 10000 m<i>
 //! ```
 //!
+//! Format 14, on one node, what the first had and:
+//!
+//! ```text
+//! a limit of 100mb on database 1, and in it SET page cached; the topic large with a record of 9,000,000 x
+//! the user ann, whom the policy of the S3 bucket shared lets read its object note
+//! shop.items (id, n, note), in one INSERT (<i>, <i>, <100 x>) from 1 to 10,000, and then an index on n;
+//! UPDATE shop.items SET n = n + 1 in the prepared XA transaction 'open';
+//! just before the kill, ten commits of a row of shop.late and the message <i> for the topic orders
+//! ```
+//!
 //! Format 2 of the rows of files (`files-2`), what the first had and:
 //!
 //! ```text
@@ -259,6 +269,34 @@ fn locks_acls_and_notifications_of_files_open_whole() {
         assert!(found.contains(stored), "{query}: {found}");
     }
     assert!(output_of(&dev, &["topic", "consume", "events"]).contains(r#""key":"kept""#));
+}
+
+#[test]
+fn the_commits_caches_batches_and_grants_of_format_14_open_whole() {
+    let dev = opened("format-14.tar.gz", 2_004);
+    let run = |words: &[&str]| output_of(&dev, words);
+    let value = |query: &str| run(&["sql", query]).lines().last().unwrap().to_owned();
+    assert_eq!(value("SELECT SUM(id) FROM shop.late"), "55");
+    assert_eq!(
+        value("SELECT GROUP_CONCAT(_value) FROM underpin_topics.orders"),
+        "0,1,2,3,4,5,6,7,8,9"
+    );
+    let indexed = "SELECT SUM(n) FROM shop.items FORCE INDEX (n) WHERE n > 0";
+    assert_eq!(value(indexed), "50005000");
+    run(&["sql", "XA COMMIT 'open'"]);
+    assert_eq!(value(indexed), "50015000");
+    assert_eq!(value("SELECT SUM(LENGTH(note)) FROM shop.items"), "1000000");
+    assert!(run(&["topic", "consume", "large"]) == "x".repeat(9_000_000) + "\n");
+
+    let mut conn = Conn::open(dev.addresses()[0], wait::READY).unwrap();
+    assert!(conn.accepted(&["UNDERPIN.BUCKET", "LIMITS"]).text().contains("104857600"));
+    conn.accepted(&["SELECT", "1"]);
+    assert_eq!(conn.accepted(&["GET", "page"]).text(), "cached");
+    conn.accepted(&["ACL", "SETUSER", "ann", "+info"]);
+    let as_ann = [("UNDERPIN_USER", "ann"), ("UNDERPIN_PASSWORD", "secret")];
+    let mut cat = Command::new(place::underpin());
+    cat.env("UNDERPIN_ENDPOINT", dev.addresses()[0].to_string()).envs(as_ann);
+    assert_eq!(underpin_e2e::files::succeed(cat.args(["fs", "cat", "s3://shared/note"])), "tea\n");
 }
 
 #[test]

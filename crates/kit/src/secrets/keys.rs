@@ -141,4 +141,10 @@ mod tests {
         assert_eq!(keys.open("clear", "place").unwrap(), "clear");
         assert!(Keys::parse("short").unwrap_err().contains("line 1 has 5"));
     }
+
+    #[test]
+    fn a_secret_of_format_14_opens() {
+        let stored = "$sealed1$ad8505edce2f$Fxy6l9MTpj46FCQuG96oNZidXy5j1qciHTSQNrzVxGuETA==";
+        assert_eq!(Keys::parse(&"o".repeat(32)).unwrap().open(stored, "place").unwrap(), "sesame");
+    }
 }
