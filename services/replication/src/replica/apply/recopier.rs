@@ -101,8 +101,9 @@ pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession)
 }
 
 /// Whether trying again may help, because the source or this cluster was busy or unreachable.
+/// MySQL answers 1684 for a table whose definition is just being changed.
 pub fn may_retry(error: &Error) -> bool {
-    is_transient(error) || matches!(error.code, 1040 | 1053 | 1317 | 2000..3000)
+    is_transient(error) || matches!(error.code, 1040 | 1053 | 1317 | 1684 | 2000..3000)
 }
 
 /// Drops the databases that this cluster's unfinished copies have left behind.
