@@ -5,6 +5,7 @@ use crate::schema::programs::declared_type;
 use crate::syntax::definition::Definition;
 use crate::syntax::program::event::{EventClauses, ScheduleSpec};
 use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
+use crate::syntax::varying::is_word;
 use crate::syntax::{self, Statement};
 use replication::replica::ProgramParts;
 use sql_query::schema::{ColumnDefault, Table};
@@ -66,10 +67,19 @@ pub fn of_table(text: &[u8], cx: &Context) -> Result<BTreeSet<String>> {
 }
 
 /// An expression without the parentheses and the character sets that servers add, and with one name
-/// for each clock.
+/// for each clock. MySQL prints IN with one value as a comparison.
 fn essence(sql: &str) -> Result<String> {
     let tokens = tokenize(sql.as_bytes(), SqlMode::default())?;
-    let words = tokens.iter().filter_map(|it| match &it.token {
+    let is_in_with_one = |at: usize| {
+        let mut marks = tokens.iter().skip(at + 2).map(|it| &it.token);
+        let end = marks.find(|it| matches!(it, Token::LParen | Token::RParen | Token::Comma));
+        end == Some(&Token::RParen) && is_word(&tokens[at], "IN")
+    };
+    let words = tokens.iter().enumerate().filter_map(|(at, it)| match &it.token {
+        _ if is_word(it, "NOT") && is_in_with_one(at + 1) => None,
+        _ if is_in_with_one(at) => {
+            Some(if at > 0 && is_word(&tokens[at - 1], "NOT") { "<>" } else { "=" }.into())
+        }
         Token::LParen | Token::RParen => None,
         Token::Word(word) if word.quote_style.is_none() && word.value.starts_with('_') => None,
         Token::Word(word) => Some(match (&*word.value.to_lowercase(), word.quote_style) {
@@ -119,4 +129,13 @@ fn of_event(clauses: &EventClauses, mode: SqlMode) -> Result<ProgramParts> {
 fn words(text: &[u8], mode: SqlMode) -> Result<String> {
     let tokens = tokenize(text, mode)?;
     Ok(format!("{:?}", Vec::<&Token>::from_iter(tokens.iter().map(|it| &it.token))))
+}
+
+#[cfg(test)]
+#[test]
+fn an_in_with_one_value_is_what_mysql_prints_for_it() {
+    let essence = |sql| essence(sql).unwrap();
+    assert_eq!(essence("`a` in ('x')"), essence("(`a` = _utf8mb4'x')"));
+    assert_eq!(essence("`a` not in ('x')"), essence("(`a` <> _utf8mb4'x')"));
+    assert_eq!(essence("`a` not in (1, 2)"), "a not in 1 , 2");
 }
