@@ -12,6 +12,7 @@
 
 mod gaps;
 mod recovery;
+mod reserve;
 mod unreadable;
 
 use crate::blob::{BlobId, Fragment, FragmentId};

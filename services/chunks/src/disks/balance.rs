@@ -11,6 +11,8 @@ use crate::volumes::{Garbage, Volumes};
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;
 
+/// The room that each disk keeps for a compaction.
+const RESERVE_BYTES: u64 = 64 << 20;
 /// What moving a small fragment counts as, because it needs a sync of its own.
 const MOVE_BYTES_MIN: u64 = 128 << 10;
 
@@ -74,8 +76,9 @@ impl Disks {
     pub fn compact(&self) -> io::Result<bool> {
         let (moving, mut any, mut result) = (*locked(&self.moving), false, Ok(false));
         for (disk, volumes) in self.working() {
-            match volumes.compact(Garbage::Much, moving) {
-                Ok(copied) => any |= copied.is_some(),
+            let copied = volumes.compact(Garbage::Much, moving);
+            match copied.and_then(|it| Ok(it.is_some() || volumes.tend_reserve(RESERVE_BYTES)?)) {
+                Ok(goes_on) => any |= goes_on,
                 Err(error) => {
                     locked(&self.states)[disk].is_suspect = true;
                     result = Err(error);
