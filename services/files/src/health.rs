@@ -32,6 +32,9 @@ async fn probe(db: Database, store: Store, redundancy: Redundancy) -> Probed {
         Ok(true) if !store.has_quorum(redundancy).await => {
             Probed::Failing(format!("too few nodes are alive for the redundancy {redundancy}"))
         }
+        Ok(true) if store.ensure_room().await.is_err() => {
+            Probed::Failing(format!("{}, or lower `[files] reserve_bytes`", chunks::Error::Full))
+        }
         Ok(_) => Probed::Working,
     }
 }
