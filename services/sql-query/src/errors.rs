@@ -22,8 +22,9 @@ pub fn store_error(error: sql_store::Error) -> Error {
         }
         Store::DiskFull => Error::new(
             1114,
-            "The table is full, because the cluster's disks are; use DROP or TRUNCATE, delete \
-             rows in smaller batches, purge the binary logs, or enlarge the disks",
+            "The table is full, because the cluster's disks are; use DROP or TRUNCATE, purge \
+             the binary logs, delete rows in smaller batches with sql_log_bin = 0, or enlarge the \
+             disks",
         ),
         Store::Unknown(_) => Error::new(1180, format!("Got error during COMMIT: {error}")),
         Store::TooLarge { what: "key", .. } => Error::new(1071, format!("Key too long: {error}")),

@@ -14,6 +14,7 @@ mod holder_state;
 mod node_calls;
 mod previous;
 mod read_ahead;
+mod reserve;
 mod route;
 mod scan;
 mod session;
@@ -72,6 +73,7 @@ pub struct Client {
     pub fragments: Fragments,
     pub tail: Mutex<Tail>,
     pub previous: Previous,
+    reserve_use: reserve::ReserveUse,
     pub directory: Option<Arc<Directory>>,
     pub on_deadlock: std::sync::OnceLock<crate::client::store::DeadlockHook>,
     state: Mutex<State>,
@@ -138,6 +140,7 @@ impl Client {
             on_deadlock: Default::default(),
             tail: Mutex::new(Tail::new(&options, metrics)),
             previous: Previous::default(),
+            reserve_use: Default::default(),
             directory: options.spill_directory.clone().map(|it| Directory::new(it, metrics).into()),
             db,
             options,

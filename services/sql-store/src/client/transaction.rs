@@ -688,9 +688,13 @@ impl Transaction {
             stager.add_writes(some).await?;
         }
         drop(writes);
+        let mut event_bytes = 0;
         for event in events {
-            stager.add_event(&event?).await?;
+            let event = event?;
+            event_bytes += event.len();
+            stager.add_event(&event).await?;
         }
+        client.reserve_use.add(&client.db, if needs_room { event_bytes } else { 0 })?;
         let (keys, body) = (stager.keys(), stager.into_body().await?);
         let requires = requires.values().filter_map(Weak::upgrade).map(|it| it.claim()).collect();
         let claim = holder.claim();
