@@ -49,21 +49,41 @@ def is_full(cluster):
     return not succeeds(cluster.sql, "INSERT INTO shop.small VALUES ()")
 
 
+def fill_up(cluster, grow):
+    """Calls `grow` until writes have been refused for five seconds."""
+    refused_since = None
+
+    def stays_full():
+        nonlocal refused_since
+        grow()
+        refused_since = (refused_since or time.monotonic()) if is_full(cluster) else None
+        return refused_since and time.monotonic() > refused_since + 5
+
+    until("full disks", stays_full, pause=0)
+
+
+def create_tables(cluster):
+    tables = ["big (id SERIAL, v LONGBLOB)", "small (id SERIAL)", "old (id SERIAL)"]
+    cluster.sql(*[f"CREATE TABLE shop.{table}" for table in tables])
+    cluster.sql(f"INSERT INTO shop.big (v) VALUES (X'{os.urandom(CHUNK).hex()}')")
+    cluster.sql(*["INSERT INTO shop.big (v) SELECT v FROM shop.big"] * 2)
+
+
 def lists_services(cluster, heading):
     table = status(cluster).partition(heading)[2].partition("\n\n")[0]
     return all(f"\n{name} " in table for name in ["sql", "topics", "files"])
 
 
-def on_small_disks(stack, folder):
-    """Returns a cluster and its disks. The first one is full long before the others."""
+def on_small_disks(stack, folder, sizes=("96m", "128m", "128m"), settings=SETTINGS):
+    """Returns a cluster and its disks. By default, the first one is full long before the others."""
     disks = []
 
     def prepare(home):
-        disks.append(mount(stack, home / "disk", "128m" if disks else "96m"))
+        disks.append(mount(stack, home / "disk", sizes[len(disks)]))
         (home / "disk/data").mkdir()
         (home / "data").symlink_to("disk/data")
 
-    return stack.enter_context(Cluster(folder, 3, SETTINGS, prepare)), disks
+    return stack.enter_context(Cluster(folder, len(sizes), settings, prepare)), disks
 
 
 def test_a_full_node_refuses_a_deleted_user(tmp_path):
@@ -90,42 +110,65 @@ def test_a_full_node_refuses_a_deleted_user(tmp_path):
         until("the refusal", lambda: not logs_in())
 
 
+def test_dropping_one_of_two_tables_frees_files_that_are_larger_than_the_reserve(tmp_path):
+    with contextlib.ExitStack() as stack:
+        cluster, _ = on_small_disks(stack, tmp_path, ["500m"], settings="")
+        cluster.sql("CREATE DATABASE shop")
+        create_tables(cluster)
+        cluster.sql("CREATE TABLE shop.kept LIKE shop.big")
+        copy = "INSERT INTO shop.kept (v) SELECT v FROM shop.big ORDER BY id LIMIT 4"
+        fill_up(cluster, lambda: succeeds(insert, cluster) and succeeds(cluster.sql, copy))
+        kept = cluster.sql("CHECKSUM TABLE shop.kept")
+        cluster.sql("DROP TABLE shop.big", "PURGE BINARY LOGS BEFORE NOW()")
+        until("a write", lambda: not is_full(cluster), pause=0.5)
+        assert cluster.sql("CHECKSUM TABLE shop.kept") == kept
+
+
+def test_the_events_of_deletes_cannot_use_up_the_reserve(tmp_path):
+    with contextlib.ExitStack() as stack:
+        cluster, [disk] = on_small_disks(stack, tmp_path, ["256m"])
+        cluster.sql("CREATE DATABASE shop")
+        create_tables(cluster)
+        for _ in range(10):
+            insert(cluster)
+        # Whatever a merge frees, the other program takes.
+        fill_up(cluster, lambda: (fill(disk), succeeds(insert, cluster)))
+        delete = "DELETE FROM shop.big LIMIT 1"
+        refusals = (fill(disk) or refusal_of(cluster.sql, delete) for _ in range(40))
+        assert "sql_log_bin = 0" in next(filter(None, refusals))
+        cluster.sql("SET sql_log_bin = 0", delete)
+        (disk / "foreign").unlink()
+        until("a delete", lambda: succeeds(cluster.sql, delete))
+
+
 @pytest.mark.parametrize("cause", ["table", "topic", "file"])
 def test_full_disks(tmp_path, cause):
     with contextlib.ExitStack() as stack:
         (cluster, disks), archive = on_small_disks(stack, tmp_path), tmp_path / "archive"
         services = Services(cluster)
-        tables = ["big (id SERIAL, v LONGBLOB)", "small (id SERIAL)", "old (id SERIAL)"]
-        cluster.sql(*[f"CREATE TABLE shop.{table}" for table in tables])
+        create_tables(cluster)
         cluster.sql("INSERT INTO shop.old VALUES (1), (2)", "CREATE INDEX i ON shop.old (id)")
         cluster.sql("CREATE VIEW shop.v AS SELECT 1", "CREATE DATABASE vacant")
-        cluster.sql(f"INSERT INTO shop.big (v) VALUES (X'{os.urandom(CHUNK).hex()}')")
-        cluster.sql(*["INSERT INTO shop.big (v) SELECT v FROM shop.big"] * 2)
         cluster.run("topic", "create", "big")
         cluster.run("topic", "create", "old")
         assert cluster.s3("PUT", "media/old", b"x" * 100_000)[0] == 200
         with services.load():
             until("the first probes", lambda: lists_services(cluster, "HEALTH"), pause=0.5)
-            refused_since = None
 
-            def stays_full():
-                nonlocal refused_since
+            def grow():
                 if cause == "file":
                     for disk in disks:
                         fill(disk)
                 succeeds(append if cause == "topic" else insert, cluster)
-                refused_since = (refused_since or time.monotonic()) if is_full(cluster) else None
-                return refused_since and time.monotonic() > refused_since + 5
 
-            until("full disks", stays_full, pause=0)
+            fill_up(cluster, grow)
             await_problem(cluster, "the disk of n", "make the disk larger")
             until("the failing services", lambda: lists_services(cluster, "FAILS ON"), pause=0.5)
 
             cluster.restart()
             until("SQL", lambda: succeeds(cluster.sql, "SELECT * FROM shop.old"))
             # A start frees the log, so the disks may have room again.
-            refused_since = None
-            until("full disks", stays_full, pause=0)
+            fill_up(cluster, grow)
             assert read_in_a_new_group(cluster, "events") == b"0"
             assert cluster.s3("GET", "media/old")[2] == b"x" * 100_000
             assert "1114" in until("a refusal", lambda: refusal_of(insert, cluster))
@@ -153,4 +196,5 @@ def test_full_disks(tmp_path, cause):
             services.await_writes()
             print(f"{cause}: all services write {time.monotonic() - began:.1f} s later")
             await_no_problem(cluster)
-            assert metric(cluster, "underpin_disk_full") == 0
+            # A snapshot can fill the smallest disk again, until the dropped rows are collected.
+            until("room on n1", lambda: metric(cluster, "underpin_disk_full") == 0)

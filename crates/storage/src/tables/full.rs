@@ -169,3 +169,35 @@ fn delete_from_fillings(test: &str, seeds: u64) {
     }
     assert!(failed.is_empty(), "{failed:?}");
 }
+
+#[test]
+fn a_deleted_range_frees_space_where_no_merge_fits() {
+    let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
+        return rerun_on_a_small_file_system(
+            "full::a_deleted_range_frees_space_where_no_merge_fits",
+        );
+    };
+    let scratch = Scratch(small.join("tables-of-a-test"));
+    let options =
+        LsmOptions { table_bytes: 256 << 10, reserve_bytes: 128 << 10, ..LsmOptions::default() };
+    let tables = LsmTables::create(&scratch.0, options.clone()).unwrap();
+    while tables.tend().unwrap() == Reserved::Growing {}
+    let (live, random, filler) = (BTreeMap::new(), Random::new(1), small.join("filler"));
+    let mut filled = Filled { tables, options, live, random, scratch, filler };
+    // Three tables of a database grow side by side.
+    for first in (1_000..).step_by(30) {
+        let keys = (1..=3).flat_map(|id| (first..first + 30).map(move |n| key(id, n)));
+        let run: Rows = keys.map(|key| (key, Some(noise(&mut filled.random, 2_000)))).collect();
+        if ingest(&filled.tables, &run) == Err(TablesError::Full) {
+            break;
+        }
+        filled.live.extend(run.into_iter().filter_map(|(key, value)| Some((key, value?))));
+        filled.merge();
+    }
+    let dropped = Vec::from_iter(filled.live.range(key(2, 0)..key(3, 0)).map(|it| it.0.clone()));
+    let before = filled.tables.stats().disk_bytes;
+    filled.delete(&dropped);
+    let after = filled.tables.stats().disk_bytes;
+    assert!(after < before * 9 / 10, "{after} of {before} bytes are left");
+    filled.check();
+}

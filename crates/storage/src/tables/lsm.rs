@@ -21,11 +21,11 @@
 //!
 //! What is deleted is freed by merging, and before anything is freed there must be room for a table
 //! and for what a merge leaves. That is what the [`reserve`](super::reserve) is lent for. As long as
-//! some of it is missing, merging goes for space instead of speed: files of dead ids alone go first,
-//! which takes no more room than the list of all files; then every delete meets what it deletes, in
-//! merges of few files, as [`reclaim`] says. What that can't do, since it covers too much or a
-//! reader had still to see what was deleted, rewriting everything may: it leaves what is live, and
-//! on a full disk that may be little.
+//! some of it is missing, merging goes for space instead of speed: files of dead ids and
+//! [`emptied`] ones go first, which takes no more room than the list of all files; then every delete
+//! meets what it deletes, in merges of few files, as [`reclaim`] says. What that can't do, since it
+//! covers too much or a reader had still to see what was deleted, rewriting everything may: it leaves
+//! what is live, and on a full disk that may be little.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::garbage::Garbage;
@@ -35,7 +35,7 @@ use super::runs::Runs;
 use super::writeback::{TableFiles, Writeback};
 use super::{
     Compacted, DATA_ID_BYTES, Direction, Reserved, Run, Tables, TablesError, TablesStats, Visitor,
-    blocks, data_id, reclaim,
+    blocks, data_id, emptied, reclaim,
 };
 use crate::disk::is_full;
 use base::key::prefix_end;
@@ -370,6 +370,14 @@ impl LsmTables {
         for id in dead.iter().filter(|id| self.has_files_of(**id)) {
             let (start, end) = span(*id);
             self.tree.drop_range::<Bytes, _>((start, end))?;
+        }
+        if self.is_short()
+            && let Ok(_nothing_else) = self.ingesting.try_lock()
+        {
+            for range in emptied::ranges(&self.tree)? {
+                self.tree.drop_range::<Slice, _>(range.min()..=range.max())?;
+                self.give_up_old()?;
+            }
         }
         // The merge may need the room that they leave.
         self.give_up_old()?;
@@ -774,14 +782,17 @@ impl Tables for LsmTables {
     }
 
     fn has_ample_room(&self) -> bool {
-        lock(&self.reserve).fits_easily()
+        lock(&self.reserve).fits_easily(self.tree.disk_space())
     }
 
     fn tend(&self) -> Result<Reserved, TablesError> {
-        let stands = lock(&self.reserve).tend();
-        stands.map_err(|error| {
+        let (bytes, mut reserve) = (self.tree.disk_space(), lock(&self.reserve));
+        let stands = reserve.tend().map_err(|error| {
             io_error(format!("writing the reserve in {}", self.path.display()), &error)
-        })
+        })?;
+        let is_tight =
+            stands == Reserved::Whole && !reserve.has_headroom(bytes, &self.files.folder);
+        Ok(if is_tight { Reserved::Short } else { stands })
     }
 
     fn generation(&self) -> u64 {

@@ -14,6 +14,7 @@
 //!   their file is rewritten; nobody may read them any more.
 
 mod blocks;
+mod emptied;
 #[cfg(test)]
 mod full;
 mod garbage;
@@ -124,7 +125,7 @@ pub enum Reserved {
     Whole,
     /// Some of it is: another call makes it more.
     Growing,
-    /// There is no room for more of it.
+    /// There is no room for more of it, or none for merges beside it.
     Short,
 }
 
@@ -269,7 +270,7 @@ pub trait Tables: Send + Sync {
         Ok(Reserved::Whole)
     }
 
-    /// Whether the disk seems to have room for the whole reserve, and for as much again.
+    /// Whether the disk seems to have room for merges, and twice the room for the reserve.
     fn has_ample_room(&self) -> bool {
         false
     }

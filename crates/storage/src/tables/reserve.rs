@@ -12,6 +12,10 @@
 //!
 //! It is really written, not only announced, so that it holds blocks on any file system; with random
 //! bytes, so that one that compresses can't make nothing of it.
+//!
+//! A merge of large files needs far more than a memtable's room. So the disk also counts as full
+//! while it lacks some *headroom*, which is only free space: if another program takes it, deleting
+//! that program's files brings it back.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::Reserved;
@@ -26,6 +30,12 @@ use std::path::{Path, PathBuf};
 const NAME: &str = "reserve";
 /// Bytes that it grows by at a time.
 const STEP_BYTES: u64 = 4 << 20;
+/// Enough to merge a file with the ten that it overlaps in the next level.
+const HEADROOM_BYTES_MAX: u64 = 768 << 20;
+
+fn headroom(table_bytes: u64) -> u64 {
+    (table_bytes / 2).min(HEADROOM_BYTES_MAX)
+}
 
 /// The file, and how it stands.
 #[derive(Debug)]
@@ -68,12 +78,26 @@ impl Reserve {
         self.short
     }
 
-    /// Whether the disk has room for the rest of it, and for as much again as all of it.
-    pub fn fits_easily(&self) -> bool {
-        let disk = self.path.parent().and_then(|directory| rustix::fs::statvfs(directory).ok());
-        disk.is_some_and(|it| {
-            it.f_bavail.saturating_mul(it.f_frsize) + self.held >= 2 * self.wanted
-        })
+    /// Whether the disk has the headroom, room for the rest of the reserve, and as much again as all
+    /// of it.
+    pub fn fits_easily(&self, table_bytes: u64) -> bool {
+        let needed = headroom(table_bytes) + 2 * self.wanted;
+        self.free_bytes().is_some_and(|free| free + self.held >= needed)
+    }
+
+    /// Whether the disk has the headroom for tables of so many bytes. The other files in their
+    /// folder count as free: a merge is writing them, or has just replaced them.
+    pub fn has_headroom(&self, table_bytes: u64, folder: &Path) -> bool {
+        let needed = headroom(table_bytes);
+        let Some(free) = self.free_bytes().filter(|free| *free < needed) else { return true };
+        let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        let bytes: u64 = files.flat_map(|file| file.metadata()).map(|it| it.len()).sum();
+        free + bytes.saturating_sub(table_bytes) >= needed
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(self.path.parent()?).ok()?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
     /// Lets it grow by a piece.

@@ -8,9 +8,9 @@
 //!
 //! # A full disk
 //!
-//! The tables keep some room in reserve. When a memtable does not fit, the disk is full: the node is
-//! told so, which refuses what takes space from then on, and the reserve is lent to whatever goes on
-//! here, until it is whole again.
+//! The tables keep some room in reserve. When a memtable does not fit, or leaves no headroom for
+//! merges, the disk is full: the node is told so, which refuses what takes space from then on, and
+//! the reserve is lent to whatever goes on here, until it is whole again.
 //!
 //! Writing a memtable out is a move more than a copy. When it is durable as a table, the log gives
 //! up the segments with the same rows, and the reserve grows into the room that they leave. So one
@@ -324,6 +324,8 @@ impl AtWork<'_> {
             self.upkeep.flush_at = self.now() + FULL_PAUSE;
             return Ok(());
         }
+        // The new table may have taken the headroom.
+        self.upkeep.reserved = Reserved::Growing;
         self.upkeep.tend_at = self.now() + MERGE_REQUEST_PAUSE;
         written
     }
