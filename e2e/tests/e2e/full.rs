@@ -246,6 +246,8 @@ fn deep_deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
     small.kill_all_and_start();
     small.delete(half..keys);
     small.takes_writes_again();
+    // A node that has fallen behind has room for a snapshot only while the shard is small.
+    cluster::agree(&small.cluster);
 
     let mut conn = small.conn(1);
     for number in 0..keys {
@@ -277,6 +279,7 @@ fn deep_flushall_alone_frees_a_disk_without_a_free_byte() {
     let mut conn = small.conn(0);
     assert_eq!(conn.call(&["GET", &key(0)]).unwrap(), Reply::Nil);
     assert_eq!(conn.call(&["DBSIZE"]).unwrap().number(), Some(1));
+    cluster::agree(&small.cluster);
     for number in 0..keys / 2 {
         wait::until("the room of what was flushed", wait::READY, || {
             let reply = conn.call(&["SET", &key(number), &value(number)]).ok()?;

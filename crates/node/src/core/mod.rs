@@ -382,6 +382,11 @@ impl Core {
         self.room != Room::Ample
     }
 
+    /// Whether the disk has no room even for what other replicas have accepted.
+    pub fn needs_reserve(&self) -> bool {
+        self.room > Room::Headroom
+    }
+
     /// What Raft needs to know besides its input.
     pub fn context(&self) -> raft::Context<'_> {
         raft::Context { now: self.now, liveness: &self.liveness }

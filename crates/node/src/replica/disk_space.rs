@@ -7,10 +7,11 @@
 //! not be committed, and nothing would ever be freed. So does what a service calls *essential*: the
 //! leases and records without which it could neither read nor delete.
 //!
-//! While a quorum has room, the leader goes on accepting writes that take space. They would use up the
-//! reserve of a full follower, which could then never free anything. So that follower takes only a
-//! few of them, and falls behind. Its leader drops the entries that it refuses, and offers snapshots
-//! instead. One fits as soon as most of the shard's rows are deleted, and frees the old rows.
+//! While a quorum has room, the leader goes on accepting writes that take space. A full follower gives
+//! them half of its headroom, since even equal disks never fill at the same moment. More would use up
+//! its reserve, and it could then never free anything. So it takes only a few more, and falls behind.
+//! Its leader drops the entries that it refuses, and offers snapshots instead. One fits as soon as
+//! most of the shard's rows are deleted, and frees the old rows.
 //! Its node is reported as full until it has caught up, since no quorum can count on it before.
 //!
 //! A leader whose own disk stays full hands its shards to a node that has room, if a quorum does.
@@ -107,7 +108,7 @@ impl DiskSpace {
     pub fn admits(&mut self, core: &Core, replica: &Replica, message: &raft::Message) -> bool {
         const LITTLE: usize = 4 << 10;
         let raft::Body::Append { entries, .. } = &message.body else { return true };
-        if entries.is_empty() || core.room == Room::Ample {
+        if entries.is_empty() || !core.needs_reserve() {
             return entries.is_empty() || !core.memtables_full();
         }
         // Whatever the log's reserve still holds, the memtables can hold too.

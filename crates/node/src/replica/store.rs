@@ -422,7 +422,7 @@ impl Store {
         replica.member.note_leader_commit(&message);
         if self.disk_space.admits(core, replica, &message) {
             step_raft(core, replica, raft::Input::Message { from, message });
-        } else if core.disk_full() {
+        } else if core.needs_reserve() {
             replica.member.note_refusal();
         }
     }

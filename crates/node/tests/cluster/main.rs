@@ -1105,6 +1105,22 @@ fn a_full_disk_takes_a_snapshot_of_one_memtable_and_no_larger_one() {
     assert_eq!(status.shards[1].applied, cluster.status(other).shards[1].applied);
 }
 
+#[test]
+fn a_full_follower_with_headroom_keeps_up_with_the_others() {
+    let mut options = Options::default();
+    options.engine.memtable_bytes = 8 << 10;
+    let mut cluster = Cluster::new(3, &options);
+    cluster.set(1, "k", "v");
+    let leader = cluster.leader();
+    let full = cluster.hosts.keys().copied().find(|id| *id != leader).unwrap();
+    room(&mut cluster, full, Room::Headroom);
+    (0..300).for_each(|n| cluster.set(leader.0, &format!("key{n}"), &"x".repeat(100)));
+    cluster.run_until(cluster.now + 100 * MILLISECOND);
+    let status = cluster.status(full);
+    assert!(status.disk_full);
+    assert_eq!(status.shards[1].last, cluster.status(leader).shards[1].last);
+}
+
 /// If it took them all, it would have no reserve left for the deletes that follow.
 #[test]
 fn a_follower_that_is_full_first_refuses_the_writes_of_the_others_and_gets_a_snapshot() {

@@ -480,6 +480,7 @@ impl Shared {
     /// A helper thread has done something.
     fn reported(&self, report: Report) {
         let core = &mut *self.core.borrow_mut();
+        let was_full = matches!(core.helpers.room(), Room::Headroom | Room::Reserve);
         match core.helpers.reported(report) {
             Ok(None) => {}
             Ok(Some(input)) => {
@@ -487,7 +488,8 @@ impl Shared {
                     let node = self.world.node;
                     match room {
                         Room::Ample => tracing::info!(%node, "the disk has room again"),
-                        Room::Reserve => {
+                        Room::Headroom | Room::Reserve if was_full => {}
+                        Room::Headroom | Room::Reserve => {
                             tracing::error!(%node, "the disk is full: writes are refused");
                         }
                         Room::None => tracing::error!(

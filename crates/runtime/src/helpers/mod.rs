@@ -40,9 +40,9 @@ pub(crate) enum Report {
     Logged(u64),
     /// How much room the log has.
     LogRoom(Room),
-    /// The tables have no room, or have room again.
-    TablesFull(bool),
-    /// The same of the segment files.
+    /// How much room the tables have.
+    TablesRoom(Room),
+    /// The segment files have no room, or have room again.
     SegmentsFull(bool),
     /// Something else for the node.
     Input(Input),
@@ -126,7 +126,7 @@ pub(crate) struct Helpers {
     /// Bytes without which a blocked log can't go on.
     segment_bytes: u64,
     log_room: Room,
-    tables_full: bool,
+    tables_room: Room,
     segments_full: bool,
 }
 
@@ -164,7 +164,7 @@ impl Helpers {
             waiting: VecDeque::new(),
             segment_bytes,
             log_room: Room::Ample,
-            tables_full: false,
+            tables_room: Room::Ample,
             segments_full: false,
         };
         threads.extend([
@@ -221,7 +221,7 @@ impl Helpers {
                 return Ok(Some(Input::Logged { ticket }));
             }
             Report::LogRoom(room) => self.log_has(room),
-            Report::TablesFull(full) => self.tables_full = full,
+            Report::TablesRoom(room) => self.tables_room = room,
             Report::SegmentsFull(full) => self.segments_full = full,
             Report::Input(input) => return Ok(Some(input)),
             Report::Fatal(text) => return Err(text),
@@ -240,8 +240,8 @@ impl Helpers {
 
     /// The log's room counts; tables or segments without room are a full disk too.
     pub(crate) fn room(&self) -> Room {
-        let is_full = self.tables_full || self.segments_full;
-        self.log_room.max(if is_full { Room::Reserve } else { Room::Ample })
+        let segments_room = if self.segments_full { Room::Reserve } else { Room::Ample };
+        self.log_room.max(self.tables_room).max(segments_room)
     }
 
     /// Sends on the flushes that need not wait for the log any more.

@@ -2,7 +2,7 @@
 //! waits for one. What is done when, and what happens on a full disk, is [`Upkeep`]'s.
 
 use super::{Elapsed, Post, Report, panic_text};
-use node::Input;
+use node::{Input, Room};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -110,9 +110,9 @@ fn tell(done: Done, post: &Post) {
                 tracing::warn!("compaction was skipped: the disk has no room for it");
             }
         }
-        Done::Full(full) => {
-            post.tables_full.store(full, Ordering::Relaxed);
-            post.report(Report::TablesFull(full));
+        Done::Room(room) => {
+            post.tables_full.store(room != Room::Ample, Ordering::Relaxed);
+            post.report(Report::TablesRoom(room));
         }
         Done::Unfit | Done::Lent(_) => {}
     }

@@ -134,7 +134,7 @@ impl World<'_> {
         let host = &mut self.hosts[number];
         let (Some(helpers), None) = (&mut host.helpers, host.syncing) else { return };
         let wal = host.wal.as_mut().expect("a process that is up has its log");
-        let more = match host.log_queue.maintain(wal, helpers.tables_full) {
+        let more = match host.log_queue.maintain(wal, helpers.tables_room != Room::Ample) {
             Ok(more) => more,
             Err(error) => return self.log_failed(number, &error),
         };
@@ -249,11 +249,11 @@ impl World<'_> {
                 self.hit(Mark::ReserveLent);
                 self.say(format!("n{} lends {bytes} bytes of its reserve", number + 1));
             }
-            Done::Full(full) => {
+            Done::Room(room) => {
                 let Some(helpers) = &mut self.hosts[number].helpers else { return };
                 let before = helpers.room();
-                helpers.tables_full = full;
-                if !full {
+                helpers.tables_room = room;
+                if room == Room::Ample {
                     self.hit(Mark::ReserveWhole);
                 }
                 self.tell_room(number, before);

@@ -25,7 +25,7 @@ pub struct Helpers {
     /// Flushes that wait until a ticket is durable.
     pub waiting: VecDeque<(u64, FlushJob)>,
     pub log_room: Room,
-    pub tables_full: bool,
+    pub tables_room: Room,
     /// When each does something next.
     pub log_at: Option<u64>,
     pub upkeep_at: Option<u64>,
@@ -43,7 +43,7 @@ impl Helpers {
             upkeep: Upkeep::new(Mono(now), TABLE_BYTES),
             waiting: VecDeque::new(),
             log_room: Room::Ample,
-            tables_full: false,
+            tables_room: Room::Ample,
             log_at: None,
             upkeep_at: None,
             counts: RoomCounts::default(),
@@ -69,6 +69,6 @@ impl Helpers {
     }
 
     pub fn room(&self) -> Room {
-        self.log_room.max(if self.tables_full { Room::Reserve } else { Room::Ample })
+        self.log_room.max(self.tables_room)
     }
 }

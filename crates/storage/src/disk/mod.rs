@@ -126,6 +126,8 @@ pub enum Room {
     /// Enough.
     #[default]
     Ample,
+    /// The disk counts as full, but half of the headroom for merges is left: for what others hold.
+    Headroom,
     /// The log's reserve is left: for what frees space, and for what others hold already.
     Reserve,
     /// Not even that: records wait until there is room.

@@ -785,6 +785,10 @@ impl Tables for LsmTables {
         lock(&self.reserve).fits_easily(self.tree.disk_space())
     }
 
+    fn has_half_headroom(&self) -> bool {
+        lock(&self.reserve).has_half_headroom(self.tree.disk_space(), &self.files.folder)
+    }
+
     fn tend(&self) -> Result<Reserved, TablesError> {
         let (bytes, mut reserve) = (self.tree.disk_space(), lock(&self.reserve));
         let stands = reserve.tend().map_err(|error| {

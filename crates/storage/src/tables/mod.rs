@@ -275,6 +275,11 @@ pub trait Tables: Send + Sync {
         false
     }
 
+    /// Whether the disk seems to have room for the reserve, and half of what merges need.
+    fn has_half_headroom(&self) -> bool {
+        false
+    }
+
     /// The newest generation; zero says that there are no rows.
     fn generation(&self) -> u64;
 

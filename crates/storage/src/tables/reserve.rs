@@ -85,10 +85,19 @@ impl Reserve {
         self.free_bytes().is_some_and(|free| free + self.held >= needed)
     }
 
-    /// Whether the disk has the headroom for tables of so many bytes. The other files in their
-    /// folder count as free: a merge is writing them, or has just replaced them.
+    /// Whether the disk has the headroom for tables of so many bytes.
     pub fn has_headroom(&self, table_bytes: u64, folder: &Path) -> bool {
-        let needed = headroom(table_bytes);
+        self.has_free(headroom(table_bytes), table_bytes, folder)
+    }
+
+    /// Whether it has half of that, and room for the rest of the reserve.
+    pub fn has_half_headroom(&self, table_bytes: u64, folder: &Path) -> bool {
+        self.has_free(headroom(table_bytes) / 2 + self.wanted - self.held, table_bytes, folder)
+    }
+
+    /// The other files in the tables' folder count as free: a merge is writing them, or has just
+    /// replaced them.
+    fn has_free(&self, needed: u64, table_bytes: u64, folder: &Path) -> bool {
         let Some(free) = self.free_bytes().filter(|free| *free < needed) else { return true };
         let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
         let bytes: u64 = files.flat_map(|file| file.metadata()).map(|it| it.len()).sum();

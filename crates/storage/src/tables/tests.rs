@@ -625,6 +625,7 @@ fn a_flush_does_not_wait_for_a_merge_that_runs_elsewhere() {
 
 #[test]
 fn with_ample_room_the_reserve_comes_before_merges_that_never_end() {
+    use crate::disk::Room;
     use upkeep::{Done, TABLE_BYTES, Upkeep};
     let (scratch, now) = (Scratch::new(), base::Mono(0));
     let options = LsmOptions { reserve_bytes: 1 << 20, ..options() };
@@ -632,11 +633,11 @@ fn with_ample_room_the_reserve_comes_before_merges_that_never_end() {
     let mut upkeep = Upkeep::new(now, TABLE_BYTES);
     upkeep.log_needs(1);
     upkeep.work(&tables, &|| now).unwrap();
-    assert!(upkeep.done().contains(&Done::Full(true)));
+    assert!(upkeep.done().contains(&Done::Room(Room::Headroom)));
     upkeep.log_needs(0);
     upkeep.compact(0, BTreeSet::new());
     upkeep.work(&tables, &|| now).unwrap();
-    assert_eq!(upkeep.done(), [Done::Full(false)]);
+    assert_eq!(upkeep.done(), [Done::Room(Room::Ample)]);
 }
 
 /// 4,000 rows of 1 KB in the last level.

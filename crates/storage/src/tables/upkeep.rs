@@ -32,6 +32,7 @@
 //! nothing but deletes and what others had under way to it, which is less than a segment.
 
 use super::{Compacted, Reserved, Tables, TablesError};
+use crate::disk::Room;
 use crate::engine::FlushJob;
 use base::Mono;
 use std::collections::{BTreeSet, VecDeque};
@@ -76,8 +77,8 @@ pub enum Done {
     },
     /// So many bytes of the reserve were lent.
     Lent(u64),
-    /// The disk is full, or is no longer.
-    Full(bool),
+    /// The room that the tables have has changed.
+    Room(Room),
 }
 
 /// What is done at a time.
@@ -143,6 +144,8 @@ pub struct Upkeep {
     /// How the reserve stands.
     reserved: Reserved,
     full: bool,
+    /// What was reported last.
+    room: Room,
     /// Not to be tried again before.
     flush_at: Mono,
     merge_at: Mono,
@@ -170,6 +173,7 @@ impl Upkeep {
             // Not known yet; a directory of an older version has none.
             reserved: Reserved::Growing,
             full: false,
+            room: Room::Ample,
             flush_at: now,
             merge_at: now,
             purge_at: now,
@@ -266,14 +270,23 @@ impl Upkeep {
         tables: &dyn Tables,
         clock: &dyn Fn() -> Mono,
     ) -> Result<(), TablesError> {
-        AtWork { upkeep: self, tables, clock }.work()
+        AtWork { upkeep: self, tables, clock }.work()?;
+        let room = match self.full {
+            false => Room::Ample,
+            true if tables.has_half_headroom() => Room::Headroom,
+            true => Room::Reserve,
+        };
+        if std::mem::replace(&mut self.room, room) != room {
+            // It comes first, since the node keeps less of its log after a flush on a full disk.
+            self.done.insert(0, Done::Room(room));
+        }
+        Ok(())
     }
 
     fn set_full(&mut self, full: bool, now: Mono) {
         if self.full != full {
             self.full = full;
             self.merge_at = now;
-            self.done.push(Done::Full(full));
         }
     }
 }

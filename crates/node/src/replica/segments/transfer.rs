@@ -118,7 +118,7 @@ impl Transfers {
             return drop(self.shards.remove(&shard.id));
         }
         let Some(source) = transfer.source(core, shard) else { return };
-        if now < transfer.paused_until || core.disk_full() || core.memtables_full() {
+        if now < transfer.paused_until || core.needs_reserve() || core.memtables_full() {
             return;
         }
         while transfer.asked.len() < SHARD_WINDOW

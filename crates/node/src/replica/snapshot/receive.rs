@@ -122,7 +122,7 @@ impl Receiver {
         let rows = chunk.rows.iter();
         incoming.bytes += rows.map(|(_, key, row)| memtable_bytes(key, row)).sum::<usize>();
         let (bytes, next) = (incoming.bytes, number + 1);
-        if cx.core.disk_full() && !self.fits_memtable(cx, bytes) {
+        if cx.core.needs_reserve() && !self.fits_memtable(cx, bytes) {
             self.refuse_for_room(cx, id);
             return Some(REFUSED);
         }
@@ -138,7 +138,7 @@ impl Receiver {
             self.drop_incoming(cx, id);
             return Some(REFUSED);
         }
-        if chunk.last || !cx.core.disk_full() {
+        if chunk.last || !cx.core.needs_reserve() {
             self.write_held(cx, id);
         }
         if !chunk.last {
@@ -315,7 +315,7 @@ impl Receiver {
     /// Keeps the senders waiting whose snapshots lack only blocks.
     pub fn repeat_acknowledgements(&self, core: &mut Core, shards: &Replicas) {
         for (id, incoming) in &self.incoming {
-            if let Some(from) = incoming.fetches_from.filter(|_| !core.disk_full()) {
+            if let Some(from) = incoming.fetches_from.filter(|_| !core.needs_reserve()) {
                 let (to, stream) = (shards[id].data.descriptor.replica, incoming.stream);
                 let next = incoming.next - 1;
                 core.send(from, &Message::ChunkAck { shard: *id, to, stream, next });
