@@ -201,3 +201,35 @@ fn a_deleted_range_frees_space_where_no_merge_fits() {
     assert!(after < before * 9 / 10, "{after} of {before} bytes are left");
     filled.check();
 }
+
+/// Keys are stored in the order of their hashes, so the deletes of a prefix are scattered like this.
+#[test]
+fn scattered_deletes_free_space_where_only_a_part_of_the_rows_can_be_merged_at_a_time() {
+    let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
+        return rerun_on_a_small_file_system(
+            "full::scattered_deletes_free_space_where_only_a_part_of_the_rows_can_be_merged_at_a_time",
+        );
+    };
+    for seed in 0..6 {
+        let scratch = Scratch(small.join("tables-of-a-test"));
+        let options =
+            LsmOptions { table_bytes: 64 << 10, reserve_bytes: 128 << 10, ..LsmOptions::default() };
+        let tables = LsmTables::create(&scratch.0, options.clone()).unwrap();
+        while tables.tend().unwrap() == Reserved::Growing {}
+        let (live, random, filler) = (BTreeMap::new(), Random::new(seed), small.join("filler"));
+        let mut filled = Filled { tables, options, live, random, scratch, filler };
+        while filled.tables.tend().unwrap() == Reserved::Whole {
+            let mut row = || (key(1, filled.random.u64()), Some(noise(&mut filled.random, 400)));
+            let run: Rows = (0..200).map(|_| row()).collect();
+            ingest(&filled.tables, &run).unwrap();
+            filled.live.extend(run.into_iter().filter_map(|(key, value)| Some((key, value?))));
+            filled.merge();
+        }
+        let before = filled.tables.stats().disk_bytes;
+        let victims = Vec::from_iter(filled.live.keys().step_by(4).cloned());
+        assert_eq!(filled.delete(&victims), Reserved::Whole, "seed {seed}");
+        let after = filled.tables.stats().disk_bytes;
+        assert!(after < before * 4 / 5, "seed {seed}: {after} of {before} bytes are left");
+        filled.check();
+    }
+}

@@ -407,7 +407,24 @@ impl LsmTables {
         if reclaim::must_be_cut(&self.tree) {
             self.cover_fresh()?;
         }
-        reclaim::step(&self.tree, table_bytes, self.watermark())
+        Ok(reclaim::step(&self.tree, table_bytes, self.watermark())? || self.widen_last_level()?)
+    }
+
+    /// Makes the last level [wide enough](reclaim::missing_edge) for the next step; whether there is one.
+    fn widen_last_level(&self) -> Result<bool, Error> {
+        let Some(edge) = reclaim::missing_edge(&self.tree) else { return Ok(false) };
+        // The tombstone must be the only fresh run, since all of those are moved.
+        let put_aside = reclaim::merge_fresh(&self.tree, self.watermark())?;
+        let Ok(_nothing_else) = self.ingesting.try_lock() else { return Ok(true) };
+        if self.tree.l0_run_count() == 0 {
+            self.write_run(&mut std::iter::once((&edge, None)))?;
+            reclaim::move_level(&self.tree, (0, reclaim::LAST), self.watermark())?;
+            if let Some(level) = put_aside {
+                // Only fresh runs can be cut into pieces.
+                reclaim::move_level(&self.tree, (level, 0), self.watermark())?;
+            }
+        }
+        Ok(true)
     }
 
     /// Writes a row of the fresh run once more, as it is. Two runs with a row in common are merged,
@@ -551,29 +568,13 @@ impl LsmTables {
                 self.tree.major_compact(self.options.table_bytes, self.watermark()).map(|()| false)
             }
             // Pieces of a quarter of the usual size.
-            false => match self.reclaim_once(4 * self.options.table_bytes) {
-                Ok(false) => self.widen_last_level(),
-                stepped => stepped,
-            },
+            false => self.reclaim_once(4 * self.options.table_bytes),
         };
         if !matches!(more, Ok(true)) {
             lock(&self.purge).end(census);
         }
         let more = more?;
         self.give_up_old().map(|()| more)
-    }
-
-    /// Makes the last level [wide enough](reclaim::missing_edge) for the next step; whether there is one.
-    fn widen_last_level(&self) -> Result<bool, Error> {
-        let Some(edge) = reclaim::missing_edge(&self.tree) else { return Ok(false) };
-        // The tombstone must be the only fresh run, since all of those are moved.
-        reclaim::merge_fresh(&self.tree, self.watermark())?;
-        let Ok(_nothing_else) = self.ingesting.try_lock() else { return Ok(true) };
-        if self.tree.l0_run_count() == 0 {
-            self.write_run(&mut std::iter::once((&edge, None)))?;
-            reclaim::move_fresh_to_last(&self.tree, self.watermark())?;
-        }
-        Ok(true)
     }
 
     fn census(&self) -> Census {

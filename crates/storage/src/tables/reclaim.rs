@@ -33,7 +33,7 @@ use lsm_tree::{AbstractTree, AnyTree, Error};
 use std::sync::Arc;
 
 /// The last level: below it there is nothing that a delete could delete.
-const LAST: usize = 6;
+pub(super) const LAST: usize = 6;
 const ABOVE_LAST: usize = LAST - 1;
 /// While the disk is full, merged files of rows are so many times smaller.
 const SHARE: u64 = 16;
@@ -121,10 +121,7 @@ pub(super) fn step(tree: &AnyTree, usual: u64, watermark: u64) -> Result<bool, E
     match from {
         0 => merge(tree, piece_bytes(levels[0], usual), watermark),
         ABOVE_LAST => merge(tree, table_bytes(usual), watermark),
-        _ => {
-            let whole = MoveDown(from as u8, ABOVE_LAST as u8);
-            tree.compact(Arc::new(whole), watermark).map(|()| true)
-        }
+        _ => move_level(tree, (from, ABOVE_LAST), watermark).map(|()| true),
     }
 }
 
@@ -144,19 +141,24 @@ pub(super) fn missing_edge(tree: &AnyTree) -> Option<Key> {
     }
 }
 
-/// Merges the fresh runs into an empty level above all others, or else into the first.
-pub(super) fn merge_fresh(tree: &AnyTree, watermark: u64) -> Result<(), Error> {
+/// Merges the fresh runs into an empty level above all others and returns it, or else into the first.
+pub(super) fn merge_fresh(tree: &AnyTree, watermark: u64) -> Result<Option<usize>, Error> {
     let levels = levels(tree);
-    let empty = levels[1..].iter().take_while(|level| level.tables == 0).count();
-    match levels[0].tables {
-        0 => Ok(()),
-        _ => tree.compact(Arc::new(PullDown(0, empty.max(1) as u8)), watermark),
+    if levels[0].tables == 0 {
+        return Ok(None);
     }
+    let empty = levels[1..].iter().take_while(|level| level.tables == 0).count();
+    tree.compact(Arc::new(PullDown(0, empty.max(1) as u8)), watermark)?;
+    Ok((empty > 0).then_some(empty))
 }
 
-/// Moves the fresh run, which must overlap nothing there, into the last level.
-pub(super) fn move_fresh_to_last(tree: &AnyTree, watermark: u64) -> Result<(), Error> {
-    tree.compact(Arc::new(MoveDown(0, LAST as u8)), watermark)
+/// Moves a level of one run as it is. It must overlap nothing on its way, nor where it goes.
+pub(super) fn move_level(
+    tree: &AnyTree,
+    (from, to): (usize, usize),
+    watermark: u64,
+) -> Result<(), Error> {
+    tree.compact(Arc::new(MoveDown(from as u8, to as u8)), watermark)
 }
 
 /// Merges into tables of so many bytes, or of more if there is no merge of few enough of them.

@@ -337,10 +337,13 @@ impl AtWork<'_> {
             self.upkeep.flush_at = self.now() + FULL_PAUSE;
             return Ok(());
         }
-        // The new table may have taken the headroom.
-        self.upkeep.reserved = Reserved::Growing;
+        written?;
+        if !self.upkeep.full {
+            // The new table may have taken the headroom, and the next flush may be waiting already.
+            return self.tend();
+        }
         self.upkeep.tend_at = self.now() + MERGE_REQUEST_PAUSE;
-        written
+        Ok(())
     }
 
     fn write_out(&mut self) -> Result<(), TablesError> {
