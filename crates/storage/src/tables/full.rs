@@ -54,6 +54,21 @@ impl Filled {
         filled
     }
 
+    fn empty(small: &Path, table_bytes: u64, seed: u64) -> Filled {
+        let scratch = Scratch(small.join("tables-of-a-test"));
+        let options = LsmOptions { table_bytes, reserve_bytes: 128 << 10, ..LsmOptions::default() };
+        let tables = LsmTables::create(&scratch.0, options.clone()).unwrap();
+        while tables.tend().unwrap() == Reserved::Growing {}
+        let (live, random, filler) = (BTreeMap::new(), Random::new(seed), small.join("filler"));
+        Filled { tables, options, live, random, scratch, filler }
+    }
+
+    fn add(&mut self, run: Rows) -> Result<(), TablesError> {
+        ingest(&self.tables, &run)?;
+        self.live.extend(run.into_iter().filter_map(|(key, value)| Some((key, value?))));
+        Ok(())
+    }
+
     /// Runs that overlap, of which some are merged, until none fits.
     fn fill(&mut self) {
         let longest = 256 << self.random.below(5);
@@ -66,8 +81,8 @@ impl Filled {
                     (name, Some(noise(&mut self.random, longest)))
                 })
                 .collect();
-            match ingest(&self.tables, &run) {
-                Ok(_) => self.live.extend(run.into_iter().filter_map(|(k, v)| Some((k, v?)))),
+            match self.add(run) {
+                Ok(()) => {}
                 Err(TablesError::Full) => return,
                 Err(other) => panic!("{other}"),
             }
@@ -177,21 +192,14 @@ fn a_deleted_range_frees_space_where_no_merge_fits() {
             "full::a_deleted_range_frees_space_where_no_merge_fits",
         );
     };
-    let scratch = Scratch(small.join("tables-of-a-test"));
-    let options =
-        LsmOptions { table_bytes: 256 << 10, reserve_bytes: 128 << 10, ..LsmOptions::default() };
-    let tables = LsmTables::create(&scratch.0, options.clone()).unwrap();
-    while tables.tend().unwrap() == Reserved::Growing {}
-    let (live, random, filler) = (BTreeMap::new(), Random::new(1), small.join("filler"));
-    let mut filled = Filled { tables, options, live, random, scratch, filler };
+    let mut filled = Filled::empty(&small, 256 << 10, 1);
     // Three tables of a database grow side by side.
     for first in (1_000..).step_by(30) {
         let keys = (1..=3).flat_map(|id| (first..first + 30).map(move |n| key(id, n)));
         let run: Rows = keys.map(|key| (key, Some(noise(&mut filled.random, 2_000)))).collect();
-        if ingest(&filled.tables, &run) == Err(TablesError::Full) {
+        if filled.add(run) == Err(TablesError::Full) {
             break;
         }
-        filled.live.extend(run.into_iter().filter_map(|(key, value)| Some((key, value?))));
         filled.merge();
     }
     let dropped = Vec::from_iter(filled.live.range(key(2, 0)..key(3, 0)).map(|it| it.0.clone()));
@@ -204,32 +212,29 @@ fn a_deleted_range_frees_space_where_no_merge_fits() {
 
 /// Keys are stored in the order of their hashes, so the deletes of a prefix are scattered like this.
 #[test]
-fn scattered_deletes_free_space_where_only_a_part_of_the_rows_can_be_merged_at_a_time() {
+fn scattered_deletes_free_space_where_only_small_merges_fit() {
     let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
         return rerun_on_a_small_file_system(
-            "full::scattered_deletes_free_space_where_only_a_part_of_the_rows_can_be_merged_at_a_time",
+            "full::scattered_deletes_free_space_where_only_small_merges_fit",
         );
     };
-    for seed in 0..6 {
-        let scratch = Scratch(small.join("tables-of-a-test"));
-        let options =
-            LsmOptions { table_bytes: 64 << 10, reserve_bytes: 128 << 10, ..LsmOptions::default() };
-        let tables = LsmTables::create(&scratch.0, options.clone()).unwrap();
-        while tables.tend().unwrap() == Reserved::Growing {}
-        let (live, random, filler) = (BTreeMap::new(), Random::new(seed), small.join("filler"));
-        let mut filled = Filled { tables, options, live, random, scratch, filler };
-        while filled.tables.tend().unwrap() == Reserved::Whole {
-            let mut row = || (key(1, filled.random.u64()), Some(noise(&mut filled.random, 400)));
-            let run: Rows = (0..200).map(|_| row()).collect();
-            ingest(&filled.tables, &run).unwrap();
-            filled.live.extend(run.into_iter().filter_map(|(key, value)| Some((key, value?))));
-            filled.merge();
+    for seed in 0..4 {
+        let mut filled = Filled::empty(&small, 64 << (10 + seed % 2 * 2), seed);
+        // The second filling is short, and leaves one file that covers the whole last level.
+        for every in [10, 4] {
+            while filled.tables.tend().unwrap() == Reserved::Whole {
+                let random = &mut filled.random;
+                let rows = (0..200).map(|_| (key(1, random.u64()), Some(noise(random, 400))));
+                let run: Rows = rows.collect();
+                filled.add(run).unwrap();
+                filled.merge();
+            }
+            let before = filled.tables.stats().disk_bytes;
+            let victims = Vec::from_iter(filled.live.keys().step_by(every).cloned());
+            assert_eq!(filled.delete(&victims), Reserved::Whole, "seed {seed}, 1 of {every}");
+            let freed = before - filled.tables.stats().disk_bytes;
+            assert!(freed > before / (2 * every as u64), "seed {seed}: {freed} of {before} bytes");
         }
-        let before = filled.tables.stats().disk_bytes;
-        let victims = Vec::from_iter(filled.live.keys().step_by(4).cloned());
-        assert_eq!(filled.delete(&victims), Reserved::Whole, "seed {seed}");
-        let after = filled.tables.stats().disk_bytes;
-        assert!(after < before * 4 / 5, "seed {seed}: {after} of {before} bytes are left");
         filled.check();
     }
 }

@@ -30,7 +30,7 @@
 
 use super::garbage::Garbage;
 use super::purge::{Census, Purge};
-use super::reserve::Reserve;
+use super::reserve::{Footprint, Reserve};
 use super::runs::Runs;
 use super::writeback::{TableFiles, Writeback};
 use super::{
@@ -398,6 +398,11 @@ impl LsmTables {
         Ok(self.tree.current_version().id() != before)
     }
 
+    fn footprint(&self) -> Footprint<'_> {
+        let fresh_bytes = self.tree.current_version().l0().size();
+        Footprint { bytes: self.tree.disk_space(), fresh_bytes, folder: &self.files.folder }
+    }
+
     fn is_short(&self) -> bool {
         lock(&self.reserve).is_short()
     }
@@ -425,6 +430,19 @@ impl LsmTables {
             }
         }
         Ok(true)
+    }
+
+    /// Cuts the only level above the last into pieces, if its files are large; whether it did.
+    fn recut(&self) -> Result<bool, Error> {
+        {
+            let Ok(_nothing_else) = self.ingesting.try_lock() else { return Ok(false) };
+            if !reclaim::is_coarse(&self.tree, self.options.table_bytes) {
+                return Ok(false);
+            }
+            reclaim::move_level(&self.tree, (reclaim::ABOVE_LAST, 0), self.watermark())?;
+        }
+        self.cover_fresh()?;
+        self.reclaim_once(self.options.table_bytes)
     }
 
     /// Writes a row of the fresh run once more, as it is. Two runs with a row in common are merged,
@@ -466,7 +484,7 @@ impl LsmTables {
         self.sweep_unless_ingesting(first);
         // Fresh deletes may end fresh rows before they come to the others.
         let table_bytes = reclaim::roomy_table_bytes(&self.tree, self.options.table_bytes);
-        let fresh = self.merge_levels(1, table_bytes);
+        let fresh = self.merge_levels(1, table_bytes).and_then(|done| Ok(self.recut()? || done));
         if !(has_no_room(&fresh) || matches!(fresh, Ok(false))) {
             return fresh;
         }
@@ -783,20 +801,19 @@ impl Tables for LsmTables {
     }
 
     fn has_ample_room(&self) -> bool {
-        lock(&self.reserve).fits_easily(self.tree.disk_space())
+        lock(&self.reserve).fits_easily(self.footprint())
     }
 
     fn has_half_headroom(&self) -> bool {
-        lock(&self.reserve).has_half_headroom(self.tree.disk_space(), &self.files.folder)
+        lock(&self.reserve).has_half_headroom(self.footprint())
     }
 
     fn tend(&self) -> Result<Reserved, TablesError> {
-        let (bytes, mut reserve) = (self.tree.disk_space(), lock(&self.reserve));
+        let (footprint, mut reserve) = (self.footprint(), lock(&self.reserve));
         let stands = reserve.tend().map_err(|error| {
             io_error(format!("writing the reserve in {}", self.path.display()), &error)
         })?;
-        let is_tight =
-            stands == Reserved::Whole && !reserve.has_headroom(bytes, &self.files.folder);
+        let is_tight = stands == Reserved::Whole && !reserve.has_headroom(footprint);
         Ok(if is_tight { Reserved::Short } else { stands })
     }
 

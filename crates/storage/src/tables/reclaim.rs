@@ -34,7 +34,7 @@ use std::sync::Arc;
 
 /// The last level: below it there is nothing that a delete could delete.
 pub(super) const LAST: usize = 6;
-const ABOVE_LAST: usize = LAST - 1;
+pub(super) const ABOVE_LAST: usize = LAST - 1;
 /// While the disk is full, merged files of rows are so many times smaller.
 const SHARE: u64 = 16;
 /// And so large at least: files take whole pages of a disk, and a list says where each of them is.
@@ -91,6 +91,14 @@ pub(super) fn must_be_cut(tree: &AnyTree) -> bool {
     let alone = levels[1..LAST].iter().all(|level| level.tables == 0);
     let many = fresh.deletes > 2 * DELETES * fresh.tables as u64;
     fresh.runs == 1 && alone && many && levels[LAST].tables > 0
+}
+
+/// Whether all that is above the last level lies in the next one, in files much larger than pieces.
+pub(super) fn is_coarse(tree: &AnyTree, usual: u64) -> bool {
+    let levels = levels(tree);
+    let level = levels[ABOVE_LAST];
+    let is_alone = levels[..ABOVE_LAST].iter().all(|level| level.tables == 0);
+    is_alone && level.bytes > 4 * piece_bytes(level, usual) * level.tables as u64
 }
 
 /// Whether deletes are left that free nothing where they are, so that rewriting everything would.

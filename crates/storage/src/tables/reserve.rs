@@ -33,8 +33,19 @@ const STEP_BYTES: u64 = 4 << 20;
 /// Enough to merge a file with the ten that it overlaps in the next level.
 const HEADROOM_BYTES_MAX: u64 = 768 << 20;
 
-fn headroom(table_bytes: u64) -> u64 {
-    (table_bytes / 2).min(HEADROOM_BYTES_MAX)
+/// What the tables take of the disk.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Footprint<'a> {
+    pub bytes: u64,
+    /// The part of that in fresh runs, which are merged all at once.
+    pub fresh_bytes: u64,
+    pub folder: &'a Path,
+}
+
+impl Footprint<'_> {
+    fn headroom(self) -> u64 {
+        (self.bytes / 2).min(HEADROOM_BYTES_MAX).max(self.fresh_bytes / 4 * 5)
+    }
 }
 
 /// The file, and how it stands.
@@ -80,28 +91,28 @@ impl Reserve {
 
     /// Whether the disk has the headroom, room for the rest of the reserve, and as much again as all
     /// of it.
-    pub fn fits_easily(&self, table_bytes: u64) -> bool {
-        let needed = headroom(table_bytes) + 2 * self.wanted;
+    pub fn fits_easily(&self, tables: Footprint) -> bool {
+        let needed = tables.headroom() + 2 * self.wanted;
         self.free_bytes().is_some_and(|free| free + self.held >= needed)
     }
 
-    /// Whether the disk has the headroom for tables of so many bytes.
-    pub fn has_headroom(&self, table_bytes: u64, folder: &Path) -> bool {
-        self.has_free(headroom(table_bytes), table_bytes, folder)
+    /// Whether the disk has the headroom.
+    pub fn has_headroom(&self, tables: Footprint) -> bool {
+        self.has_free(tables.headroom(), tables)
     }
 
     /// Whether it has half of that, and room for the rest of the reserve.
-    pub fn has_half_headroom(&self, table_bytes: u64, folder: &Path) -> bool {
-        self.has_free(headroom(table_bytes) / 2 + self.wanted - self.held, table_bytes, folder)
+    pub fn has_half_headroom(&self, tables: Footprint) -> bool {
+        self.has_free(tables.headroom() / 2 + self.wanted - self.held, tables)
     }
 
     /// The other files in the tables' folder count as free: a merge is writing them, or has just
     /// replaced them.
-    fn has_free(&self, needed: u64, table_bytes: u64, folder: &Path) -> bool {
+    fn has_free(&self, needed: u64, tables: Footprint) -> bool {
         let Some(free) = self.free_bytes().filter(|free| *free < needed) else { return true };
-        let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        let files = std::fs::read_dir(tables.folder).into_iter().flatten().flatten();
         let bytes: u64 = files.flat_map(|file| file.metadata()).map(|it| it.len()).sum();
-        free + bytes.saturating_sub(table_bytes) >= needed
+        free + bytes.saturating_sub(tables.bytes) >= needed
     }
 
     fn free_bytes(&self) -> Option<u64> {
