@@ -432,8 +432,10 @@ impl LsmTables {
         Ok(true)
     }
 
-    /// Cuts the only level above the last into pieces, if its files are large; whether it did.
+    /// Cuts the only level above the last into pieces, if its files are large. Returns whether there
+    /// are more files now, which need not be so where single rows are larger than a piece.
     fn recut(&self) -> Result<bool, Error> {
+        let before = self.tree.table_count();
         {
             let Ok(_nothing_else) = self.ingesting.try_lock() else { return Ok(false) };
             if !reclaim::is_coarse(&self.tree, self.options.table_bytes) {
@@ -442,7 +444,8 @@ impl LsmTables {
             reclaim::move_level(&self.tree, (reclaim::ABOVE_LAST, 0), self.watermark())?;
         }
         self.cover_fresh()?;
-        self.reclaim_once(self.options.table_bytes)
+        self.reclaim_once(self.options.table_bytes)?;
+        Ok(self.tree.table_count() > before)
     }
 
     /// Writes a row of the fresh run once more, as it is. Two runs with a row in common are merged,

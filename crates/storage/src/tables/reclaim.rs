@@ -24,7 +24,7 @@
 //! said here as numbers: levels of no size at all, and a size of tables. It refuses merges of more
 //! than fifty such tables; then the size is doubled until it has one to do.
 //!
-//! Each step takes something one level down, so there is an end.
+//! Each step takes something one level down, so there is an end. A level goes back up only to be cut.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use base::Key;
