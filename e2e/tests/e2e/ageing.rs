@@ -1,5 +1,5 @@
 //! Everything that is read from its oldest end is churned through a hundred times its live size. The
-//! last tenth of such a run costs no more than the second, and the idle node no more than a new one.
+//! end of such a run costs no more than its beginning, and the idle node no more than a new one.
 
 use client::tree::{Acl, Mode, TreeClient};
 use mysql::prelude::Queryable;
@@ -37,7 +37,7 @@ const MIB: f64 = (1 << 20) as f64;
 const IDLE: Duration = Duration::from_secs(10);
 
 /// What a tenth of a run has cost, and what is left after it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 struct Tenth {
     rows_per_round: f64,
     busy_ms: f64,
@@ -124,12 +124,11 @@ impl Node {
             );
             tenths.push(it);
         }
-        let (second, last) = (tenths[1], tenths[9]);
+        // Purges and pruning come in bursts, so three tenths are taken together.
         let within = |of: fn(&Tenth) -> f64, slack: f64| {
-            assert!(
-                of(&last) <= (2.0 * of(&second)).max(of(&second) + slack),
-                "{second:?}, {last:?}"
-            );
+            let mean = |tenths: &[Tenth]| tenths.iter().map(of).sum::<f64>() / 3.0;
+            let (early, late) = (mean(&tenths[1..4]), mean(&tenths[7..]));
+            assert!(late <= (2.0 * early).max(early + slack), "{early} early, {late} late");
         };
         within(|it| it.rows_per_round, BATCH as f64);
         // The clock of processor time ticks every 10 ms.
@@ -172,7 +171,14 @@ fn deep_ageing_of_sessions_that_are_renewed_or_deleted() {
 fn deep_ageing_of_keys_that_expire() {
     Node::start().churn(|node, added, taken| {
         node.pipeline(added.map(|it| format!("SET key:{it} {} EX 3600", payload(it))));
-        node.pipeline(taken.map(|it| format!("PEXPIRE key:{it} 1")));
+        node.pipeline(taken.clone().map(|it| format!("PEXPIRE key:{it} 1")));
+        // Sweeps follow the clock, so a fast machine would leave a tenth's keys to a later one.
+        if !taken.is_empty() && taken.end % (LIVE_ROUNDS * BATCH * 2) == 0 {
+            wait::until("a sweep", wait::READY, || {
+                let keys = node.redis.call(&["DBSIZE"]).unwrap().number();
+                (keys == Some((LIVE_ROUNDS * BATCH) as i64)).then_some(())
+            });
+        }
     });
 }
 
