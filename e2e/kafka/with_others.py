@@ -14,7 +14,8 @@ def poll(reader, count):
     records = []
 
     def is_enough():
-        for batch in reader.poll(100, max_records=count - len(records)).values():
+        # kafka-python 3.0 loses its assignment if a poll times out while it joins a second time.
+        for batch in reader.poll(DEADLINE * 1000, max_records=count - len(records)).values():
             records.extend(batch)
         return len(records) == count
 

@@ -35,7 +35,11 @@ class Client:
         self.id = self.call("CLIENT", "ID")
         self.conn._parser.set_invalidation_push_handler(lambda message: message)
         if tracking:
-            assert self.call("CLIENT", "TRACKING", *tracking) == "OK"
+            reply = self.call("CLIENT", "TRACKING", *tracking)
+            # With BCAST, an earlier write may reach this node just before it replies.
+            while reply[0] == "invalidate":
+                reply = self.read()
+            assert reply == "OK", reply
 
     def read(self) -> Any:
         return self.conn.read_response(push_request=True)
