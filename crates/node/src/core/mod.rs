@@ -382,7 +382,7 @@ impl Core {
         self.room != Room::Ample
     }
 
-    /// Whether the disk has no room even for what other replicas have accepted.
+    /// Whether the disk is so full that a leader's entries and snapshots could use up its reserve.
     pub fn needs_reserve(&self) -> bool {
         self.room > Room::Headroom
     }

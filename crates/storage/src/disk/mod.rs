@@ -126,7 +126,7 @@ pub enum Room {
     /// Enough.
     #[default]
     Ample,
-    /// The disk counts as full, but half of the headroom for merges is left: for what others hold.
+    /// The disk counts as full, but at least half of the headroom for merges is still free.
     Headroom,
     /// The log's reserve is left: for what frees space, and for what others hold already.
     Reserve,

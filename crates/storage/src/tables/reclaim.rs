@@ -93,7 +93,7 @@ pub(super) fn must_be_cut(tree: &AnyTree) -> bool {
     fresh.runs == 1 && alone && many && levels[LAST].tables > 0
 }
 
-/// Whether all that is above the last level lies in the next one, in files much larger than pieces.
+/// Whether level 5 is the only one above the last that has files, and they are much larger than pieces.
 pub(super) fn is_coarse(tree: &AnyTree, usual: u64) -> bool {
     let levels = levels(tree);
     let level = levels[ABOVE_LAST];

@@ -11,12 +11,12 @@
 //! the flush leaves the old state, and garbage that compaction drops; a crash after it leaves rows
 //! ahead of the log, and the next start begins the log where the rows are.
 //!
-//! Until the flip the disk holds the old rows and the new ones. On a full disk the new ones would
-//! take up what it has in reserve, and then neither they nor anything else could become durable. So
-//! there they are held in memory until all are here, and then go into one memtable together, for
-//! which the reserve has room. A snapshot of more rows is refused, and leaves nothing; the leader
-//! tries again until most rows are deleted, or the disk has room. If the disk became full on the way
-//! the rows that came before that are garbage, and merging is asked to let them go.
+//! Until the flip the disk holds the old rows and the new ones. Once half of a full disk's headroom
+//! is gone, the new ones could use up its reserve, and then nothing could become durable. So there
+//! they are held in memory until all are here, and then go into one memtable together, for which the
+//! reserve has room. A snapshot of more rows is refused, and leaves nothing; the leader tries again
+//! until most rows are deleted, or the disk has room. If the disk reached that point on the way, the
+//! rows that came before are garbage, and merging is asked to let them go.
 //!
 //! The rows of a `log` shard refer to segment files. Its receiver fetches the blocks that it lacks
 //! before it flips, and meanwhile repeats its last acknowledgement so that the sender keeps waiting.
