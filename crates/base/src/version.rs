@@ -12,19 +12,19 @@ use std::fmt;
 pub enum ClusterVersion {
     /// Also what a node assumes until it has read the cluster's map.
     #[default]
-    V0_2 = 22,
-    /// This release.
     V0_3 = 23,
+    /// This release.
+    V0_4 = 24,
 }
 
 impl ClusterVersion {
     /// The oldest release that may be a peer of this one.
-    pub const PREVIOUS: ClusterVersion = ClusterVersion::V0_2;
+    pub const PREVIOUS: ClusterVersion = ClusterVersion::V0_3;
     /// This release.
-    pub const LATEST: ClusterVersion = ClusterVersion::V0_3;
+    pub const LATEST: ClusterVersion = ClusterVersion::V0_4;
 
     /// The version of a cluster at this apply level. Lower levels count as the previous release,
-    /// since no node that needs them is admitted.
+    /// since older data rises to its level at once.
     pub fn of_level(level: u32) -> ClusterVersion {
         if level >= Self::LATEST.level() { Self::LATEST } else { Self::PREVIOUS }
     }
@@ -38,8 +38,8 @@ impl ClusterVersion {
 impl fmt::Display for ClusterVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            ClusterVersion::V0_2 => "0.2",
             ClusterVersion::V0_3 => "0.3",
+            ClusterVersion::V0_4 => "0.4",
         })
     }
 }

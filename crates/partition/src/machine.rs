@@ -137,9 +137,7 @@ impl Partition {
     /// Applies a committed write at the cluster's time `now_ms`.
     pub fn apply(&mut self, now_ms: u64, write: &Write, effects: &mut Effects) -> Answer {
         let before = self.header.clone();
-        let outcome = write
-            .check(base::ClusterVersion::LATEST)
-            .and_then(|()| self.change(now_ms, write, effects));
+        let outcome = write.check().and_then(|()| self.change(now_ms, write, effects));
         self.expire(now_ms, effects);
         if self.header != before {
             let Header { start, end, .. } = self.header;

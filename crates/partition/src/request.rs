@@ -1,12 +1,10 @@
 //! What can be asked of a log, and the answers.
 
-use base::{Bytes, ClusterVersion};
+use base::Bytes;
 use std::fmt;
 
 /// The largest body of a batch: a message of 16 MiB with its envelope.
 pub const BODY_BYTES_MAX: usize = (16 << 20) + (128 << 10);
-/// The same for nodes of release 0.2.
-const BODY_BYTES_MAX_0_2: usize = (4 << 20) + (128 << 10);
 /// A read returns about this many bytes at most, or one batch if that is larger.
 pub const READ_BYTES_MAX: usize = 2 << 20;
 /// The most logs that one set can have.
@@ -298,11 +296,7 @@ impl fmt::Display for Rejection {
             Rejection::OutOfRange(Bounds { start, end, .. }) => {
                 write!(f, "the offset is not between {start} and {end}")
             }
-            Rejection::TooLarge => write!(
-                f,
-                "the batch has more than {BODY_BYTES_MAX} bytes, or more than \
-                 {BODY_BYTES_MAX_0_2} before the upgrade to 0.3 is finalized"
-            ),
+            Rejection::TooLarge => write!(f, "the batch has more than {BODY_BYTES_MAX} bytes"),
             Rejection::Malformed => f.write_str("a batch is empty or out of order"),
             Rejection::Fenced => f.write_str("the producer has a newer epoch"),
             Rejection::OutOfSequence { expected } => {
@@ -334,15 +328,16 @@ impl Write {
     }
 
     /// Rejects a write that no log would take, before it is replicated.
-    pub fn check(&self, version: ClusterVersion) -> Result<(), Rejection> {
-        let most = if version < ClusterVersion::V0_3 { BODY_BYTES_MAX_0_2 } else { BODY_BYTES_MAX };
+    pub fn check(&self) -> Result<(), Rejection> {
         match self {
             Write::Append(append) | Write::AppendAt(_, append) => match append {
                 Append { count: 0, .. } => Err(Rejection::Malformed),
-                Append { body, .. } if body.len() > most => Err(Rejection::TooLarge),
+                Append { body, .. } if body.len() > BODY_BYTES_MAX => Err(Rejection::TooLarge),
                 _ => Ok(()),
             },
-            Write::Rewrite(_) if self.bytes() > most + (1 << 20) => Err(Rejection::TooLarge),
+            Write::Rewrite(_) if self.bytes() > BODY_BYTES_MAX + (1 << 20) => {
+                Err(Rejection::TooLarge)
+            }
             Write::Rewrite(span) => {
                 let ordered = span.batches.iter().try_fold(span.from, |at, batch| {
                     (at <= batch.offset && batch.count > 0).then_some(batch.end())

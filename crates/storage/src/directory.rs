@@ -29,17 +29,15 @@ use crate::disk::{Disk, RealDisk, is_full};
 use crate::tables::{LsmOptions, LsmTables, TablesError};
 use crate::wal::{Wal, WalError, WalOptions};
 use base::checksum::crc32c;
-use base::{ClusterId, Incarnation, NodeId};
+use base::{ClusterId, ClusterVersion, Incarnation, NodeId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// The format of a directory that the previous release may open too. A new one has it, since its
-/// node may join a cluster that can still be rolled back.
-const PREVIOUS_FORMAT: u32 = 1;
-/// The format of a directory whose cluster has finalized the upgrade to this release.
-const DIRECTORY_FORMAT: u32 = 2;
+/// The format of a new directory, which does not know its cluster's version yet, and of those that
+/// releases before 0.3 may open.
+const FIRST_FORMAT: u32 = 1;
 /// Where the tables are, below the data directory.
 pub const TABLES_DIRECTORY: &str = "tables";
 
@@ -203,7 +201,7 @@ pub fn format_disk(
     identity: &Identity,
     wal: &WalOptions,
 ) -> Result<(), DirectoryError> {
-    let content = encode(identity, PREVIOUS_FORMAT)?;
+    let content = encode(identity, FIRST_FORMAT)?;
     unformatted(disk)?;
     Wal::create(disk, wal)?;
     let path = disk.describe(IDENTITY);
@@ -224,6 +222,10 @@ fn unformatted(disk: &mut dyn Disk) -> Result<(), DirectoryError> {
 
 /// Reads whose directory it is.
 pub fn read(disk: &mut dyn Disk) -> Result<Identity, DirectoryError> {
+    Ok(read_with_format(disk)?.0)
+}
+
+fn read_with_format(disk: &mut dyn Disk) -> Result<(Identity, u32), DirectoryError> {
     let path = disk.describe(IDENTITY);
     match disk.read_file(IDENTITY) {
         Ok(content) => decode(&path, &content),
@@ -241,20 +243,34 @@ pub fn start(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
     let doing = || io_error(format!("writing {path}"));
     let first = !disk.list("").map_err(doing())?.iter().any(|name| name == STARTED);
     if first {
-        let content = format!("{MAGIC} {PREVIOUS_FORMAT}\n");
+        let content = format!("{MAGIC} {FIRST_FORMAT}\n");
         disk.replace_file(STARTED, content.as_bytes()).map_err(doing())?;
     }
     Ok(first)
 }
 
-/// Raises the directory's format, so that earlier releases refuse to open it.
-pub fn finalize(disk: &mut dyn Disk) -> Result<(), DirectoryError> {
-    let content = encode(&read(disk)?, DIRECTORY_FORMAT)?;
-    if disk.read_file(IDENTITY).is_ok_and(|stored| stored == content.as_bytes()) {
+/// Whether the directory's cluster is known to have reached this version.
+pub fn has_reached(disk: &mut dyn Disk, version: ClusterVersion) -> Result<bool, DirectoryError> {
+    Ok(read_with_format(disk)?.1 >= format_of(version))
+}
+
+/// Raises the directory's format, so that releases before this version refuse to open it.
+pub fn raise(disk: &mut dyn Disk, version: ClusterVersion) -> Result<(), DirectoryError> {
+    let (identity, format) = read_with_format(disk)?;
+    if format >= format_of(version) {
         return Ok(());
     }
+    let content = encode(&identity, format_of(version))?;
     let doing = format!("writing {}", disk.describe(IDENTITY));
     disk.replace_file(IDENTITY, content.as_bytes()).map_err(io_error(doing))
+}
+
+/// The format of a directory whose cluster has reached this version.
+fn format_of(version: ClusterVersion) -> u32 {
+    match version {
+        ClusterVersion::V0_3 => 2,
+        ClusterVersion::V0_4 => 3,
+    }
 }
 
 fn encode(identity: &Identity, format: u32) -> Result<String, DirectoryError> {
@@ -274,7 +290,7 @@ fn encode(identity: &Identity, format: u32) -> Result<String, DirectoryError> {
     Ok(text)
 }
 
-fn decode(path: &str, content: &[u8]) -> Result<Identity, DirectoryError> {
+fn decode(path: &str, content: &[u8]) -> Result<(Identity, u32), DirectoryError> {
     let damaged = |expected: &str, seen: &str| DirectoryError::Damaged {
         path: path.to_owned(),
         expected: expected.to_owned(),
@@ -284,9 +300,9 @@ fn decode(path: &str, content: &[u8]) -> Result<Identity, DirectoryError> {
     let first = text.lines().next().unwrap_or_default();
     let format = first.strip_prefix(MAGIC).and_then(|number| number.trim().parse::<u32>().ok());
     let seen = format.ok_or_else(|| damaged("\"underpin directory\" and a number", first))?;
-    if !(PREVIOUS_FORMAT..=DIRECTORY_FORMAT).contains(&seen) {
-        let path = path.to_owned();
-        return Err(DirectoryError::Format { path, known: DIRECTORY_FORMAT, seen });
+    let known = format_of(ClusterVersion::LATEST);
+    if !(FIRST_FORMAT..=known).contains(&seen) {
+        return Err(DirectoryError::Format { path: path.to_owned(), known, seen });
     }
     let (body, sum) = text
         .rsplit_once("checksum ")
@@ -295,7 +311,7 @@ fn decode(path: &str, content: &[u8]) -> Result<Identity, DirectoryError> {
     if sum != computed {
         return Err(damaged(&format!("checksum {}", sum.trim()), computed.trim()));
     }
-    fields(body).ok_or_else(|| damaged("the lines of an identity", body))
+    Ok((fields(body).ok_or_else(|| damaged("the lines of an identity", body))?, seen))
 }
 
 /// The lines between the first and the checksum, which is known to be right.

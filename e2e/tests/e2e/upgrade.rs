@@ -71,7 +71,7 @@ fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
     stop(&mut cluster, 1);
     cluster.binaries.insert(1, old);
     let (_, said) = cluster.start_in_vain(1);
-    assert!(said.contains("has directory format 2"), "{said}");
+    assert!(said.contains("has directory format 3"), "{said}");
     cluster.binaries.clear();
     cluster.kill_all();
     let cluster = cluster.started();
@@ -105,7 +105,7 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
         let identity = std::fs::read_to_string(cluster.data(0).join("identity")).unwrap();
         identity.lines().next().unwrap().to_owned()
     };
-    version(&cluster, 0, "0.2");
+    version(&cluster, 0, "0.3");
     assert!(cluster.tell(0, &["status"]).contains("run: underpin upgrade finalize"));
     assert!(http::get(cluster.http(0), "/v1/status?brief").unwrap().contains("not finalized"));
 
@@ -115,7 +115,9 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     });
     let refused = run(place::underpin(), cluster.address(0), &["upgrade", "finalize"], "");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("n3 is down"), "{refused:?}");
-    assert_eq!(format(&cluster), "underpin directory 1");
+    wait::until("the previous release's format", wait::READY, || {
+        (format(&cluster) == "underpin directory 2").then_some(())
+    });
 
     let cluster = cluster.started();
     wait::until("the finalization", wait::READY, || {
@@ -123,10 +125,10 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
         done.status.success().then_some(())
     });
     for node in 0..3 {
-        assert!(version(&cluster, node, "0.3")["upgrade"].is_null());
+        assert!(version(&cluster, node, "0.4")["upgrade"].is_null());
     }
     wait::until("the directory's new format", wait::READY, || {
-        (format(&cluster) == "underpin directory 2").then_some(())
+        (format(&cluster) == "underpin directory 3").then_some(())
     });
 }
 

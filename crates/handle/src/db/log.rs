@@ -171,7 +171,6 @@ impl Log {
     }
 
     /// Appends a batch if the log ends at `offset`, and else fails with [`Rejection::OutOfRange`].
-    /// While the cluster has nodes of an earlier version, it is appended wherever the log ends.
     pub fn append_at(
         &self,
         offset: u64,
@@ -182,7 +181,7 @@ impl Log {
 
     fn send_batch(&self, write: Write) -> Pending<'_, Result<Appended, LogError>> {
         Box::pin(async move {
-            write.check(self.db.cluster_version()).map_err(LogError::Rejected)?;
+            write.check().map_err(LogError::Rejected)?;
             let send = |time_left| self.db.backend.logs().write(self.id, write.clone(), time_left);
             match self.db.write(send).await? {
                 Answer::Appended(appended) => Ok(appended),
@@ -201,8 +200,7 @@ impl Log {
         self.change(Write::Configure(config)).await
     }
 
-    /// Replaces the settings with a version of them, or fails with [`Rejection::Superseded`]. While
-    /// the cluster has nodes of an earlier version, every version counts as 0.
+    /// Replaces the settings with a version of them, or fails with [`Rejection::Superseded`].
     pub async fn configure_at(&self, version: u64, config: Config) -> Result<Bounds, LogError> {
         self.change(Write::ConfigureAt(version, config)).await
     }
@@ -257,7 +255,7 @@ impl Log {
 
     fn change(&self, write: Write) -> Pending<'_, Result<Bounds, LogError>> {
         Box::pin(async move {
-            write.check(self.db.cluster_version()).map_err(LogError::Rejected)?;
+            write.check().map_err(LogError::Rejected)?;
             let send = |time_left| self.db.backend.logs().write(self.id, write.clone(), time_left);
             match self.db.repeat(send).await? {
                 Answer::Bounds(bounds) => Ok(bounds),

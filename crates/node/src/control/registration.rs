@@ -10,15 +10,20 @@ use base::ClusterVersion;
 use state::Command;
 use state::meta::{self, NodeRecord};
 
-/// The leader of `meta` writes the first map. Every node writes its own record whenever the map
-/// has it wrong. Nobody waits for the outcome, since the next round checks again.
+/// The leader of `meta` writes the first map, and raises that of an older release to the previous
+/// release's level. Every node writes its own record whenever the map has it wrong. Nobody waits for
+/// the outcome, since the next round checks again.
 pub(crate) fn tend(cx: &mut Context) {
     let Some(meta) = cx.store.replicas.get(&META) else { return };
     if meta.data.loading.is_some() || cx.core.stopping {
         return;
     }
     let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core, cx.cluster.map.version()));
-    if nodes.is_empty() {
+    let level = ClusterVersion::PREVIOUS.level();
+    // Level 0 means that a founder has yet to register.
+    if meta.leads() && (1..level).contains(&cx.cluster.map.apply_level) {
+        cx.store.propose(META, Command::Meta(Box::new(meta::Command::Finalize { level })));
+    } else if nodes.is_empty() {
         if meta.leads() {
             cx.store.propose(META, Command::Meta(Box::new(first_map(&cx.core.identity))));
         }

@@ -11,7 +11,7 @@ use crate::tasks::ids::{self, Ids};
 use crate::tasks::{Context, leaderless, snapshot_read};
 use api::leaderless::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
-use base::{ClusterVersion, Failure, Index, NotDone, Refusal, ShardId, Stamp};
+use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
 use state::keyspace::sharded::is_sharded;
 use state::kv::{SESSION_COST_MAX, WHOLE_BYTES_MAX};
 use state::meta;
@@ -274,7 +274,7 @@ impl Node {
     }
 
     /// Gives a new bucket the cluster's default number of replicas if it names none. Answers a
-    /// command that must not be sent on, since a leader of the previous release cannot read it.
+    /// finalization that is needless or premature, which a leader of the previous release cannot judge.
     fn prepare_change(&self, command: &mut meta::Command) -> Option<Result<Reply, Failure>> {
         let map = &self.cluster.map;
         match command {
@@ -283,11 +283,6 @@ impl Node {
                 let known = map.sharded_bucket(name.as_bytes());
                 *copies = known.map_or(map.default_replicas(), |bucket| bucket.copies);
                 None
-            }
-            meta::Command::SetCache { .. } if map.version() < ClusterVersion::V0_3 => {
-                let why = "a size limit needs version 0.3 on the whole cluster; upgrade all nodes, \
-                           then run: underpin upgrade finalize";
-                Some(Err(Failure::Refused(Refusal::Invalid(why))))
             }
             meta::Command::Finalize { level } if *level <= map.apply_level => Some(Ok(Reply::Done)),
             meta::Command::Finalize { .. } => {

@@ -199,11 +199,3 @@ fn a_split_shares_the_limit_and_evicts_nothing() {
     write(cluster, bucket, 850..2_000, Expiry::Never);
     assert!((900..=1_010).contains(&settled(cluster, bucket)));
 }
-
-#[test]
-fn a_limit_needs_a_finalized_upgrade() {
-    let mut cluster = Cluster::new(1, &Options { holds_upgrade: true, ..Options::default() });
-    cluster.run_until(3 * SECOND);
-    let refused = cluster.call(1, limit_call(CACHE, Some((LIMIT, Policy::AllKeysLru))));
-    assert!(format!("{refused:?}").contains("underpin upgrade finalize"), "{refused:?}");
-}

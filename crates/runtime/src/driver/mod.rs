@@ -384,8 +384,10 @@ impl Shared {
             worked = self.now(); // Answers are told as late as they are.
             self.world.metrics.cut_off.set(core.node.is_cut_off().into());
             self.world.metrics.services_lack_room.set(core.node.services_lack_room().into());
-            let version = core.node.map().version();
-            crate::version::publish(version, &self.world.metrics, &self.world.directory);
+            if core.node.map().is_formed() {
+                let version = core.node.map().version();
+                crate::version::publish(version, &self.world.metrics, &self.world.directory);
+            }
             self.carry_out(core, worked);
             core.turn_timer.over(Part::Effects);
         }

@@ -133,9 +133,8 @@ impl Executor<'_> {
         })
     }
 
-    /// A value's rows do not fit each other. A node's own rows must. Before apply level 21, a
-    /// transaction across shards that has lost its lock may have rows of different times. It will be
-    /// retried.
+    /// A value's rows do not fit each other. A node's own rows must. The rows of a transaction
+    /// across shards come from other nodes, so there it is an error, and the transaction is retried.
     fn mismatch(&self, what: std::fmt::Arguments) -> CommandError {
         assert!(self.nodes_cache().is_none(), "a large value is damaged: {what}");
         MISSING

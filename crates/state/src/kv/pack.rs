@@ -683,9 +683,8 @@ pub fn encode_refusal(refusal: &Refusal, out: &mut Writer) {
     }
 }
 
-/// The refusal among [`WORDS`] on which callers act in the same way. Nodes of earlier versions cannot
-/// decode a new word, so a refusal without one passes between nodes as text. This stands in for it
-/// while the cluster's apply level does not allow that.
+/// The refusal among [`WORDS`] on which callers act in the same way. A refusal that has no word of
+/// its own passes between nodes as text, and this stands in for it where only a word fits.
 fn nearest_word(refusal: base::MetaRefusal) -> base::MetaRefusal {
     use base::MetaRefusal::{
         BucketDropped, BucketExists, NodeVotes, ReplicasMoving, UnknownBucket,

@@ -49,11 +49,11 @@ pub enum Walk {
         matching: Option<Bytes>,
         /// What is wanted goes on behind the range, with another shard.
         goes_on: bool,
-        /// Only keys that hold this type. Only said to nodes that know it: apply level 8.
+        /// Only keys that hold this type.
         kind: Option<Kind>,
     },
     /// Keys of an ordered bucket in descending order, with the values of strings and all expiries.
-    /// Answers [`WalkReply::Range`]. It is refused as unsupported until every node knows it.
+    /// Answers [`WalkReply::Range`].
     Reverse {
         /// The keys to read.
         range: KeyRange,

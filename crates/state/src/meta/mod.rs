@@ -278,7 +278,7 @@ pub enum Command {
         /// How many; 0 for the default.
         count: u8,
     },
-    /// Sets or lifts the size limit of a cache. It needs [`ClusterVersion::V0_3`].
+    /// Sets or lifts the size limit of a cache.
     SetCache {
         /// The number of a database, or the name or number of a bucket.
         name: String,

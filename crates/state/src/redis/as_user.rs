@@ -7,8 +7,7 @@
 //! "\0under" "user alice on ~app:* -@all +@read +eval"    EVAL "return redis.call('GET', ARGV[1])" 0 x
 //! ```
 //!
-//! A client cannot send this prefix, because the gateway finds it in no table. A version that does not
-//! know it refuses the whole command.
+//! A client cannot send this prefix, because the gateway finds it in no table.
 
 use super::args::is;
 use crate::keyspace::spec::{CONNECTION, FAST, Group, READ, Spec};

@@ -21,13 +21,13 @@ pub enum Step {
         /// Whether the locks are exclusive.
         exclusive: bool,
         /// How many keys its earlier rounds have locked here. The shard votes no if it has lost one
-        /// of them. It is zero before apply level 21.
+        /// of them.
         held: u32,
         /// The rows. One with an empty key stands for its whole space.
         rows: Vec<RowKey>,
     },
     /// Keeps others from writing, making or deleting keys with a prefix. The answer is
-    /// [`Vote::Guarded`]. Apply level 8.
+    /// [`Vote::Guarded`].
     Guard {
         /// The transaction.
         name: TransactionId,

@@ -1,7 +1,7 @@
 //! Tells a user from an earlier one of the same name.
 //!
 //! A node may learn of a deletion and of a new user in one reading, so every creation gets a number.
-//! The numbers have a row of their own, which earlier versions neither read nor write. A user that
+//! The numbers have a row of their own. A user that
 //! such a version has created has the number of its predecessor, or none.
 //!
 //! ```text

@@ -1,13 +1,12 @@
 //! Users, with their rules and the hashes of their passwords.
 //!
 //! Each is a line `user NAME RULE…`. One more line has their [`Incarnations`], to which grants are
-//! bound. It is a single word, which earlier versions skip.
+//! bound. It is a single word.
 
 use super::file::Part;
-use base::{Bytes, ClusterVersion, base64};
+use base::{Bytes, base64};
 use client::{Client, Command, Error};
 use kit::cli::report::{Failed, say};
-use serde_json::Value;
 use state::users::{DEFAULT, Incarnations, Users, decode, words};
 
 const INCARNATIONS: &str = "incarnations=";
@@ -44,14 +43,6 @@ fn incarnations(line: &Bytes) -> Option<Incarnations> {
     Some(Incarnations::decode(&row))
 }
 
-/// Whether no node can go back to 0.2, which cannot apply the rule that gives a user its number.
-fn knows_incarnations(client: &mut Client) -> bool {
-    let answer = client.call(&Command::read(["UNDERPIN.STATUS", "JSON"])).ok();
-    let status = answer.and_then(|it| serde_json::from_slice::<Value>(it.bytes()?).ok());
-    let version = status.as_ref().and_then(|status| status["cluster_version"].as_str());
-    version.is_some_and(|version| version != ClusterVersion::V0_2.to_string())
-}
-
 /// Fails unless the user who restores may manage users.
 pub fn check_allowed(client: &mut Client) -> Result<(), Failed> {
     all(client).map(drop).map_err(|error| {
@@ -70,7 +61,7 @@ pub fn load(
     replaces: bool,
 ) -> Result<(), Failed> {
     let existing = all(client).map_err(Failed::call)?;
-    let incarnations = lines.iter().find_map(incarnations).filter(|_| knows_incarnations(client));
+    let incarnations = lines.iter().find_map(incarnations);
     let mut users: Vec<Vec<&[u8]>> = lines.iter().map(|line| words(line)).collect();
     users.retain(|words| words.len() > 1);
     users.sort_by_key(|words| words[1] == own.map_or(DEFAULT, str::as_bytes));

@@ -92,7 +92,6 @@ pub enum LinkKind {
     Calls,
     /// A tunnel to a third node. The dialer's first message names that node, the listener answers
     /// with an empty message or a refusal, and from then on passes bytes on in both directions.
-    /// Only for peers that speak version 2 of the protocol.
     Tunnel,
     /// The log entries of topics.
     Topics,
@@ -190,6 +189,8 @@ pub struct Peer {
     pub link: LinkKind,
     /// The protocol version to speak: the highest that both do.
     pub protocol: u16,
+    /// The oldest protocol version that it still speaks.
+    pub protocol_min: u16,
 }
 
 /// Why there is no link.
@@ -367,6 +368,7 @@ impl Handshake {
             incarnation: theirs.incarnation,
             link: theirs.link,
             protocol,
+            protocol_min: theirs.protocol.0,
         })
     }
 

@@ -88,7 +88,7 @@ impl ErrorCode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorReason {
-    /// The server does not have the command, perhaps because it is of an earlier version.
+    /// The server does not have the command.
     UnknownCommand,
     /// The server cannot read the command's arguments.
     Syntax,

@@ -150,7 +150,7 @@ impl Backend for Sharded {
     }
 
     fn cluster_version(&self) -> ClusterVersion {
-        if self.state().is_upgrading { ClusterVersion::V0_2 } else { ClusterVersion::LATEST }
+        if self.state().is_upgrading { ClusterVersion::PREVIOUS } else { ClusterVersion::LATEST }
     }
 
     fn logs(&self) -> &dyn LogBackend {

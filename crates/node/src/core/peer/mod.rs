@@ -41,8 +41,7 @@ pub(crate) enum Message {
     Raft { shard: ShardId, kind: ShardKind, from: ReplicaId, to: ReplicaId, message: raft::Message },
     /// A request that belongs to a shard whose leader the receiver is, or was in `term`.
     Forward { shard: ShardId, term: Term, request: Forwarded },
-    /// The answer to a forwarded request, or a part of it; and what the sender has applied of the keys, if
-    /// the receiver knows of such: apply level 4.
+    /// The answer to a forwarded request, or a part of it, and what the sender has applied of the keys.
     Answered(Answer, Stamp),
     /// Bytes of an [`Message::Answered`] that is too large for one frame, in order; the last one
     /// completes it (over the bulk link).
@@ -59,37 +58,34 @@ pub(crate) enum Message {
     /// Sessions of the tree that the sender has heard of, for who leads it.
     Sessions(Vec<u64>),
     /// Nobody waits any more for what sleeps here for a connection of the sender, or for this request of
-    /// it. Only said to nodes that know it: apply level 3.
+    /// it.
     Forget { conn: ConnId, seq: Option<u64> },
-    /// About channels, and the sender waits for an answer. Only said to nodes that know it: apply level 3.
+    /// About channels, and the sender waits for an answer.
     Ask { number: u64, ask: Ask },
-    /// What shards have that the sender leads. Only said to nodes that know it: apply level 6.
+    /// What shards have that the sender leads.
     Sizes(Vec<Size>),
-    /// Shards that the sender leads. Only said to nodes that know it: apply level 6.
+    /// Shards that the sender leads.
     Leads(Vec<Leadership>),
-    /// A piece of a [`Message::Forward`] that is too large for one frame. Only said to nodes that know it:
-    /// apply level 7.
+    /// A piece of a [`Message::Forward`] that is too large for one frame.
     Piece(Piece),
     /// A [`Message::Answered`] that refuses a request as invalid, for a reason that has no code in
-    /// `state::kv::pack`. Only said to nodes that know it: apply level 10.
+    /// `state::kv::pack`.
     Invalid { conn: ConnId, seq: u64, at: Stamp, reason: Bytes },
     /// The answer to [`Message::Ask`].
     Heard { number: u64, heard: Heard },
-    /// A request for a block of a log, or the response (over the bulk link). Only said to nodes that
-    /// know it: apply level 11.
+    /// A request for a block of a log, or the response (over the bulk link).
     Block(ShardId, BlockMessage),
-    /// About the multicast tree of channels. Only said to nodes that know it: apply level 11.
+    /// About the multicast tree of channels.
     Multicast(multicast::Message),
-    /// Several [`Message::Raft`]. Only said to nodes that know it: apply level 11.
+    /// Several [`Message::Raft`].
     Batch(Vec<Message>),
-    /// The load of the sender. Only said to nodes that know it: apply level 12.
+    /// The load of the sender.
     Load(NodeLoad),
-    /// About shards that not every node knows. Only said to nodes that know it: apply level 13.
+    /// About shards that not every node knows.
     Shards(ShardsMessage),
-    /// A blocking request of the sender is to time out now. Only said to nodes that know it: apply level 15.
+    /// A blocking request of the sender is to time out now.
     Unblock { conn: ConnId, seq: u64 },
-    /// New numbers of subscribers at the sender. With `reset`, its earlier ones no longer count. Only
-    /// said to nodes that know it: apply level 15.
+    /// New numbers of subscribers at the sender. With `reset`, its earlier ones no longer count.
     Subscribers { reset: bool, counts: Vec<Count> },
     /// Asks for all of those again. Only said to nodes that have sent some.
     AskSubscribers,
@@ -116,7 +112,7 @@ pub(crate) struct Piece {
 pub(crate) struct Forwarded {
     /// The connection, as the forwarding node numbers it.
     pub conn: ConnId,
-    /// The request's number on it. From apply level 10 on, that of a write is a whole
+    /// The request's number on it. That of a write is a whole
     /// [`Attempt`](crate::core::receipts::Attempt).
     pub seq: u64,
     /// Milliseconds until nobody waits any more.
@@ -125,7 +121,7 @@ pub(crate) struct Forwarded {
     pub consistency: Consistency,
     /// What is wanted.
     pub call: Call,
-    /// Where its steps belong, if it is traced. Only said to nodes that know it: apply level 7.
+    /// Where its steps belong, if it is traced.
     pub trace: Option<Context>,
 }
 

@@ -33,8 +33,8 @@ use state::kv::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The largest message to another node, which is the largest frame of release 0.2.
-const BODY_MAX: usize = (8 << 20) + (64 << 10);
+/// The largest message to another node, which is the largest frame of the peer protocol.
+const BODY_MAX: usize = 18 << 20;
 /// How long other nodes may take to answer. Who has not answered by then counts as nobody.
 const PATIENCE: Duration = Duration::from_millis(300);
 

@@ -274,8 +274,7 @@ impl Transactions {
     fn send(&mut self, cx: &mut Context, id: u64, shard: ShardId, step: Step, kind: PhaseKind) {
         let origin = self.open.get(&id).map_or(Origin::Own, |it| it.origin);
         let until = cx.core.now.mono + TIME;
-        let is_essential = self.open.get(&id).is_some_and(|it| it.batch.is_essential())
-            && cx.cluster.map.version() >= base::ClusterVersion::V0_3;
+        let is_essential = self.open.get(&id).is_some_and(|it| it.batch.is_essential());
         let call = api::Call::TwoPhase { shard, step: Box::new(step), is_essential };
         cx.send(shard, until, call, Purpose::Transaction(id, Phase { origin, kind }));
     }

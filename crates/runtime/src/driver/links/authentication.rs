@@ -14,8 +14,8 @@ use wire::peer::{Handshake, Hello, Kind, LinkKind, Peer, Step, frame, handshake}
 /// The version of the peer protocol that a release announces as its newest.
 fn protocol_of(release: ClusterVersion) -> u16 {
     match release {
-        ClusterVersion::V0_2 => 3,
         ClusterVersion::V0_3 => 4,
+        ClusterVersion::V0_4 => 5,
     }
 }
 
@@ -72,6 +72,19 @@ impl Shared {
             };
             let refused = match machine.receive(frame, &mut out) {
                 Ok(Step::Waiting) => continue,
+                Ok(Step::Proven(peer)) if self.is_unfinalized(peer) => {
+                    let text = format!(
+                        "{} runs {previous}, but the cluster's upgrade to {previous} is not \
+                         finalized; start {} with {previous}, run \"underpin upgrade finalize\", \
+                         and then upgrade it",
+                        peer.node,
+                        self.world.node,
+                        previous = ClusterVersion::PREVIOUS,
+                    );
+                    self.core.borrow_mut().exit = Some(Exit::Fatal(text.clone()));
+                    self.wake.notify_one();
+                    machine.refuse(text, &mut out)
+                }
                 Ok(Step::Proven(peer)) => match self.admits(peer) {
                     Ok(()) => {
                         machine.admit(&mut out);
@@ -96,6 +109,14 @@ impl Shared {
             }
             return Err(LinkError::refused(refused.to_string()));
         }
+    }
+
+    /// Whether the peer could still go back to a release that cannot read what this one sends. A
+    /// peer also offers that release's protocol until it has read the cluster's map, so it is
+    /// believed only if this node does not know better.
+    fn is_unfinalized(&self, peer: Peer) -> bool {
+        peer.protocol_min < protocol_of(ClusterVersion::PREVIOUS)
+            && !crate::version::is_known(&self.world.metrics, &self.world.directory)
     }
 
     fn is_over(&self, peer: Peer) -> bool {
