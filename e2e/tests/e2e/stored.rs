@@ -162,6 +162,14 @@
 //! the compacted topic latest, whose record k=old from SQL is superseded by k=new, so that only its
 //! stamp is left; the committed messages `order 0` to `order 999`, none of which has reached orders
 //! ```
+//!
+//! `many-runs` is of one node of format 14 that was stopped by SIGTERM, and that its own release
+//! cannot open, because its tables have 267 fresh runs. It has only this:
+//!
+//! ```text
+//! SET k<i> <i in four digits, and 32,768 x>, from 0 to 4,319; then another file fills the disk;
+//! SET pad<i> <32,768 x>, of which 1,337 are accepted; DEL k<i>, from 0 to 807, one every 0.4 s
+//! ```
 
 use std::path::Path;
 use std::process::Command;
@@ -202,6 +210,19 @@ fn an_emptied_batch_and_undelivered_messages_open_whole() {
     sql("INSERT INTO underpin_topics.latest (_key, _value) VALUES ('other', 'next')");
     let latest = sql("SELECT GROUP_CONCAT(_offset, _value) FROM underpin_topics.latest");
     assert!(latest.ends_with("\n1new,2next\n"), "{latest}");
+}
+
+#[test]
+fn tables_with_more_runs_than_their_manifest_counts_open_whole() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/stored/many-runs.tar.gz");
+    let dev = Dev::start_with(&stored).restart();
+    let mut conn = Conn::open(dev.addresses()[0], wait::READY).unwrap();
+    // One more is the key by which the harness sees that the cluster serves.
+    assert_eq!(conn.accepted(&["DBSIZE"]).number(), Some(4_320 + 1_337 - 808 + 1));
+    for number in 0..4_320 {
+        let wanted = if number < 808 { String::new() } else { format!("{number:04}x") };
+        assert_eq!(conn.accepted(&["GETRANGE", &format!("k{number}"), "0", "4"]).text(), wanted);
+    }
 }
 
 #[test]

@@ -139,7 +139,7 @@ impl Filled {
     }
 
     /// Exactly what is live is there, now and after a restart.
-    fn check(self) {
+    fn check(&self) {
         let check = |tables: &LsmTables| {
             let limit = RangeLimit { rows: 1000, bytes: 1 << 20 };
             let found = scan(tables, &KeyRange::all(), tables.generation(), limit);
@@ -237,4 +237,35 @@ fn scattered_deletes_free_space_where_only_small_merges_fit() {
         }
         filled.check();
     }
+}
+
+/// Each flush adds a run, and the runs that filled the disk are too large to be merged with them.
+#[test]
+fn slow_deletes_where_no_merge_fits_leave_tables_that_open_and_can_be_emptied() {
+    let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
+        return rerun_on_a_small_file_system(
+            "full::slow_deletes_where_no_merge_fits_leave_tables_that_open_and_can_be_emptied",
+        );
+    };
+    let mut filled = Filled::empty(&small, 256 << 10, 1);
+    for first in 0..3 {
+        let keys = (first..3_000).step_by(3).map(|name| key(1, 1_000 + name));
+        let run: Rows = keys.map(|key| (key, Some(noise(&mut filled.random, 1_000)))).collect();
+        filled.add(run).unwrap();
+    }
+    let free = rustix::fs::statvfs(&small).map(|disk| disk.f_bavail * disk.f_frsize).unwrap();
+    std::fs::write(&filled.filler, vec![1; free as usize - (1_200 << 10)]).unwrap();
+    for name in 0..300 {
+        filled.delete(&[key(1, 1_000 + name), key(1, 3_999 - name)]);
+    }
+    assert!(filled.tables.stats().fresh_runs > 3, "the large runs were merged");
+    filled.check();
+
+    filled.tables = LsmTables::open(&filled.scratch.0, filled.options.clone()).unwrap();
+    for name in 300..400 {
+        filled.delete(&[key(1, 1_000 + name), key(1, 3_999 - name)]);
+    }
+    while filled.tables.compact(filled.tables.generation(), &[1].into()).unwrap().more {}
+    let left = rustix::fs::statvfs(&small).map(|disk| disk.f_bavail * disk.f_frsize).unwrap();
+    assert!(left > 2_500 << 10, "only {left} bytes are free without any rows");
 }

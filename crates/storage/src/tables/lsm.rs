@@ -16,6 +16,10 @@
 //! - Its checksums are of blocks, its errors don't say of which: [`blocks`] finds it.
 //! - After a failure it leaves unfinished files until the next start; on a full disk they would be
 //!   in the way, so they are removed at once.
+//! - It can fail after it has published a [`manifest`], and then goes on with the one before. The
+//!   tables then take no more changes, and keep all files for the next start.
+//! - It writes manifests that it cannot read if there are too many fresh runs, so those are
+//!   [folded](fold).
 //!
 //! # A full disk
 //!
@@ -29,13 +33,14 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::garbage::Garbage;
+use super::manifest::{self, CURRENT, Manifest, TABLES};
 use super::purge::{Census, Purge};
 use super::reserve::{Footprint, Reserve};
 use super::runs::Runs;
 use super::writeback::{TableFiles, Writeback};
 use super::{
-    Compacted, DATA_ID_BYTES, Direction, Reserved, Run, Tables, TablesError, TablesStats, Visitor,
-    blocks, data_id, emptied, reclaim,
+    CHECK_DISK, Compacted, DATA_ID_BYTES, Direction, Reserved, Run, Tables, TablesError,
+    TablesStats, Visitor, blocks, data_id, emptied, fold, io_error, reclaim,
 };
 use crate::disk::is_full;
 use base::key::prefix_end;
@@ -53,6 +58,7 @@ use std::fs;
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -91,13 +97,6 @@ impl Default for LsmOptions {
     }
 }
 
-const CURRENT: &str = "current";
-const TABLES: &str = "tables";
-
-/// What to do when the operating system failed.
-const CHECK_DISK: &str = "check the disk, then start the node again; if the disk is broken, run \
-                          \"underpin node replace\" on a new one";
-
 /// Tables on disk, kept by the `lsm-tree` crate.
 pub struct LsmTables {
     tree: AnyTree,
@@ -112,6 +111,10 @@ pub struct LsmTables {
     files: TableFiles,
     ingesting: Mutex<()>,
     compacting: Mutex<()>,
+    /// Shared by the reads of ranges, which hold files without holding `state`.
+    scanning: RwLock<()>,
+    /// The disk may have a newer manifest than the tree.
+    is_behind_disk: AtomicBool,
     state: RwLock<State>,
     reserve: Mutex<Reserve>,
 }
@@ -222,7 +225,15 @@ impl LsmTables {
 
     /// Opens the tables of a data directory.
     pub fn open(path: &Path, options: LsmOptions) -> Result<LsmTables, TablesError> {
-        check_version(path)?;
+        let manifest = Manifest::read(path)?;
+        if manifest.levels[0].len() > manifest::RUNS_MAX {
+            // The disk may still be full. The reserve grows again once the tables are open.
+            let lent =
+                Reserve::open(path, options.reserve_bytes).and_then(|mut it| it.lend(u64::MAX));
+            lent.map_err(|error| io_error(format!("lending room in {}", path.display()), &error))?;
+            let id = manifest::stored_ids(path)?.last().map_or(0, |last| last + 1);
+            fold::fold(path, manifest, id).map_err(|error| unopened(path, &error))?;
+        }
         LsmTables::open_tree(path, options)
     }
 
@@ -269,6 +280,8 @@ impl LsmTables {
             files,
             ingesting: Mutex::new(()),
             compacting: Mutex::new(()),
+            scanning: RwLock::new(()),
+            is_behind_disk: AtomicBool::new(false),
             state: RwLock::new(State { readable, ingesting: false }),
             reserve: Mutex::new(reserve),
         })
@@ -333,6 +346,10 @@ impl LsmTables {
     }
 
     fn write_run(&self, run: Run<'_, '_>) -> Result<bool, Error> {
+        if self.tree.l0_run_count() >= manifest::RUNS_MAX {
+            // Neither a merge nor a fold had room, or a long reader keeps the fold waiting.
+            return Err(Error::Io(io::ErrorKind::StorageFull.into()));
+        }
         let (mut ingestion, mut writeback) = (None, Writeback::new(self.files.clone()));
         for (key, value) in run {
             writeback.add(key.len() + value.map_or(0, Bytes::len))?;
@@ -352,15 +369,85 @@ impl LsmTables {
         }
     }
 
-    /// Removes files with numbers from `first` on that did not become part of the tables. Only
+    /// Folds the fresh runs if that is due, and no older generation needs their files. The caller
+    /// holds `ingesting`.
+    fn fold_if_due(&self) -> Result<(), TablesError> {
+        if self.tree.l0_run_count() < fold::RUNS_DUE || self.state().readable.len() > 1 {
+            return Ok(());
+        }
+        let Ok(_nothing_else) = self.compacting.try_lock() else { return Ok(()) };
+        let (manifest, id) = (Manifest::read(&self.path)?, self.files.ids.next());
+        let folded = self.give_up_old().and_then(|()| fold::fold(&self.path, manifest, id));
+        let adopted = folded.and_then(|()| self.adopt_manifest());
+        adopted.map_err(|error| self.clean_up("folding tables", id, error))
+    }
+
+    /// Gives the tree the manifest on the disk. The library reads one only when it opens a tree, and
+    /// then deletes the files that it omits, so no read may be under way.
+    fn adopt_manifest(&self) -> Result<(), Error> {
+        let _no_scan = self.scanning.write().expect("no holder of this lock panics");
+        self.change(|state| {
+            let config = Config::new(&self.path, self.next.clone(), Default::default());
+            let opened = config.use_cache(self.cache.clone()).open()?;
+            // A deleted file takes its room for as long as it is open.
+            if let Some(descriptors) = &self.tree.tree_config().descriptor_table {
+                for table in self.tree.current_version().iter_tables() {
+                    descriptors.remove_for_table(&(self.tree.id(), table.id()).into());
+                }
+            }
+            let version = opened.get_version_history_lock().latest_version();
+            self.tree.get_version_history_lock().replace_latest_version(version);
+            state.caught_up(self.next.get(), &self.tree);
+            Ok(())
+        })
+    }
+
+    /// After a failure: whether the tree has the manifest that the next start would open. If not, its
+    /// next manifest would overwrite that one, and a sweep would delete that one's files.
+    fn is_in_step(&self) -> bool {
+        let published = manifest::current(&self.path);
+        // The tree is asked second, which waits for a manifest that another thread is publishing.
+        let known = self.tree.current_version().id();
+        let is_behind = !published.is_ok_and(|(number, _)| number <= known);
+        !(self.is_behind_disk.fetch_or(is_behind, Ordering::SeqCst) || is_behind)
+    }
+
+    /// Refuses a change after a failure that may have published a manifest.
+    fn check_in_step(&self, doing: &str) -> Result<(), TablesError> {
+        match self.is_behind_disk.load(Ordering::SeqCst) {
+            true => Err(self.uncertain(doing, "an earlier change has failed")),
+            false => Ok(()),
+        }
+    }
+
+    fn uncertain(&self, doing: &str, why: impl std::fmt::Display) -> TablesError {
+        let error = format!("{why}, and may have taken effect on the disk; {CHECK_DISK}");
+        TablesError::Io { doing: format!("{doing} in {}", self.path.display()), error }
+    }
+
+    /// Removes what a failed change has left, and explains the failure. Only while nothing is being
+    /// written.
+    fn clean_up(&self, doing: &str, first: u64, error: Error) -> TablesError {
+        if !self.is_in_step() {
+            return self.uncertain(doing, format_args!("the change has failed with {error}"));
+        }
+        self.sweep(first);
+        self.explain(doing, error)
+    }
+
+    /// Removes files with numbers from `first` on that did not become part of any generation. Only
     /// while nothing is being written.
     fn sweep(&self, first: u64) {
-        let version = self.tree.current_version();
-        let kept: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
+        if self.is_behind_disk.load(Ordering::SeqCst) {
+            return;
+        }
+        let _no_scan = self.scanning.write().expect("no holder of this lock panics");
+        let mut kept = BTreeSet::from_iter(Runs::of(&self.tree).ids());
+        self.state().readable.values().for_each(|readable| kept.extend(readable.runs.ids()));
         let last = self.tree.next_table_id();
         for number in (first..=last).filter(|number| !kept.contains(number)) {
             // It may never have been begun; what can't be removed goes with the next start.
-            let _ = fs::remove_file(self.path.join(TABLES).join(number.to_string()));
+            let _ = fs::remove_file(manifest::table_path(&self.path, number));
         }
     }
 
@@ -481,20 +568,29 @@ impl LsmTables {
     /// One merge; on a full disk, if it has no room or there is none, whatever else may free some.
     fn merge_or_rewrite(&self, dead: &BTreeSet<u64>, first: u64) -> Result<bool, Error> {
         let merged = self.merge_once(dead);
-        if !self.is_short() || !(has_no_room(&merged) || matches!(merged, Ok(false))) {
+        if !self.is_short() || !self.was_in_vain(&merged) {
             return merged;
         }
         self.sweep_unless_ingesting(first);
         // Fresh deletes may end fresh rows before they come to the others.
         let table_bytes = reclaim::roomy_table_bytes(&self.tree, self.options.table_bytes);
         let fresh = self.merge_levels(1, table_bytes).and_then(|done| Ok(self.recut()? || done));
-        if !(has_no_room(&fresh) || matches!(fresh, Ok(false))) {
+        if !self.was_in_vain(&fresh) {
             return fresh;
         }
         self.sweep_unless_ingesting(first);
         match self.rewrite()? {
             true => Ok(false),
             false => merged,
+        }
+    }
+
+    /// Whether a merge has found no work or no room, so that another kind may be tried.
+    fn was_in_vain(&self, merged: &Result<bool, Error>) -> bool {
+        match merged {
+            Ok(has_merged) => !has_merged,
+            Err(Error::Io(error)) => is_full(error) && self.is_in_step(),
+            Err(_) => false,
         }
     }
 
@@ -607,14 +703,15 @@ impl LsmTables {
     /// Runs a merge, which is told the number of its first file, and cleans up if it fails.
     fn merging<T>(&self, merge: impl FnOnce(u64) -> Result<T, Error>) -> Result<T, TablesError> {
         let one = lock(&self.compacting);
+        self.check_in_step("merging tables")?;
         let first = self.tree.next_table_id();
-        let merged = merge(first);
+        // A flush that is about to begin must know at once.
+        let merged = merge(first).inspect_err(|_| _ = self.is_in_step());
         // A failed ingestion waits for this lock while it holds its own.
         drop(one);
         merged.map_err(|error| {
             let _nothing_else = (lock(&self.ingesting), lock(&self.compacting));
-            self.sweep(first);
-            self.explain("merging tables", error)
+            self.clean_up("merging tables", first, error)
         })
     }
 
@@ -628,14 +725,6 @@ fn span(id: u64) -> (Bound<Bytes>, Bound<Bytes>) {
     let start = Bytes::copy_from_slice(&id.to_be_bytes()[..DATA_ID_BYTES]);
     let end = prefix_end(&start).map_or(Bound::Unbounded, Bound::Excluded);
     (Bound::Included(start), end)
-}
-
-fn is_no_room(error: &Error) -> bool {
-    matches!(error, Error::Io(error) if is_full(error))
-}
-
-fn has_no_room<T>(done: &Result<T, Error>) -> bool {
-    done.as_ref().is_err_and(is_no_room)
 }
 
 /// Whether a system call failed because of what a damaged file made us ask for.
@@ -675,51 +764,6 @@ fn unopened(path: &Path, error: &Error) -> TablesError {
     corrupt(path.join(TABLES), error)
 }
 
-fn io_error(doing: String, error: &io::Error) -> TablesError {
-    if is_full(error) {
-        return TablesError::Full;
-    }
-    TablesError::Io { doing, error: format!("{error}; {CHECK_DISK}") }
-}
-
-/// Compares the version file with its checksum. It is what says which tables there are, and in
-/// what order.
-fn check_version(path: &Path) -> Result<(), TablesError> {
-    let current = path.join(CURRENT);
-    let corrupt = |path: &Path, expected: String, seen: String| {
-        Err(TablesError::Corrupt { path: path.display().to_string(), offset: None, expected, seen })
-    };
-    let pointer = match fs::read(&current) {
-        Ok(pointer) => pointer,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return corrupt(&current, "the tables of this directory".into(), "no file".into());
-        }
-        Err(error) => return Err(io_error(format!("reading {}", current.display()), &error)),
-    };
-    let (Some(number), Some(expected)) = (pointer.first_chunk(), pointer.get(8..24)) else {
-        return corrupt(&current, "24 bytes".into(), format!("{} bytes", pointer.len()));
-    };
-    let number = u64::from_le_bytes(*number);
-    let expected = u128::from_le_bytes(expected.try_into().expect("sixteen bytes"));
-    let version = path.join(format!("v{number}"));
-    let content = match fs::read(&version) {
-        Ok(content) => content,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return corrupt(
-                &version,
-                "the version that \"current\" names".into(),
-                "no file".into(),
-            );
-        }
-        Err(error) => return Err(io_error(format!("reading {}", version.display()), &error)),
-    };
-    let seen = xxh3_128(&content);
-    if seen != expected {
-        return corrupt(&version, format!("checksum {expected:032x}"), format!("{seen:032x}"));
-    }
-    Ok(())
-}
-
 fn copied(bytes: &Slice) -> Bytes {
     // A copy, so that a row does not keep its whole block in memory.
     Bytes::copy_from_slice(bytes)
@@ -728,9 +772,15 @@ fn copied(bytes: &Slice) -> Bytes {
 impl Tables for LsmTables {
     fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
         let _one = lock(&self.ingesting);
+        self.check_in_step("flushing")?;
+        match self.fold_if_due() {
+            Ok(()) | Err(TablesError::Full) => {}
+            Err(error) => return Err(error),
+        }
         let first = self.tree.next_table_id();
         self.change(|state| state.ingesting = true);
-        let written = self.write_run(run);
+        // A merge that is about to begin must know at once.
+        let written = self.write_run(run).inspect_err(|_| _ = self.is_in_step());
         let added = written.as_ref().is_ok_and(|added| *added);
         if !added {
             // An empty run is a generation too.
@@ -747,8 +797,7 @@ impl Tables for LsmTables {
             Ok(_) => Ok(generation),
             Err(error) => {
                 let _nothing_else = lock(&self.compacting);
-                self.sweep(first);
-                Err(self.explain("flushing", error))
+                Err(self.clean_up("flushing", first, error))
             }
         }
     }
@@ -776,6 +825,7 @@ impl Tables for LsmTables {
         if range.is_empty() {
             return Ok(());
         }
+        let _files_stay = self.scanning.read().expect("no holder of this lock panics");
         let runs = Arc::clone(&self.readable(generation)?.0.readable[&generation].runs);
         let passed = runs.scan(&range, direction, visit);
         let passed = passed.map_err(|error| self.explain("reading a range", error))?;

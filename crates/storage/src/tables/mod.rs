@@ -15,10 +15,12 @@
 
 mod blocks;
 mod emptied;
+mod fold;
 #[cfg(test)]
 mod full;
 mod garbage;
 mod lsm;
+mod manifest;
 mod model;
 mod purge;
 mod reclaim;
@@ -32,10 +34,11 @@ mod writeback;
 pub use lsm::{LsmOptions, LsmTables};
 pub use model::{ModelTables, Prepared, RUN_BYTES};
 
+use crate::disk::is_full;
 use base::{Key, KeyRange};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use std::fmt;
+use std::{fmt, io};
 
 /// Bytes of the data id that each row key begins with.
 pub const DATA_ID_BYTES: usize = 8;
@@ -202,6 +205,17 @@ impl fmt::Display for TablesError {
 }
 
 impl std::error::Error for TablesError {}
+
+/// What to do when the operating system failed.
+const CHECK_DISK: &str = "check the disk, then start the node again; if the disk is broken, run \
+                          \"underpin node replace\" on a new one";
+
+fn io_error(doing: String, error: &io::Error) -> TablesError {
+    if is_full(error) {
+        return TablesError::Full;
+    }
+    TablesError::Io { doing, error: format!("{error}; {CHECK_DISK}") }
+}
 
 /// Rows on disk; see the [module](self). Every call may take long: none is made on a node's thread.
 pub trait Tables: Send + Sync {

@@ -21,6 +21,11 @@ impl Runs {
         Runs(runs.map(|run| run.to_vec()).collect())
     }
 
+    /// The ids of the files.
+    pub fn ids(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().flatten().map(Table::id)
+    }
+
     /// See [`Tables::scan`](super::Tables::scan). Returns how many tombstones it has passed.
     pub fn scan(
         &self,

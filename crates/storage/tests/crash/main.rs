@@ -11,6 +11,8 @@
 //! - [`checker`]: log, memtables and tables together, kept by the [`store`] as a node does; the tables are the model in memory, or
 //!   `lsm-tree`, whose system calls [`record`] notes and whose images are real files.
 //! - [`format`]: making a data directory.
+//! - [`many_runs`]: tables with more runs than a manifest can count.
+//! - [`faults`]: no crash, but system calls that fail.
 //!
 //! How many images is said by `UNDERPIN_CRASH_IMAGES`; `cargo xtask crash` asks for the full number. A
 //! checker that finds nothing is worth nothing, so [`broken`] plays known defects and expects each
@@ -26,9 +28,11 @@
 mod broken;
 mod campaign;
 mod checker;
+mod faults;
 mod format;
 mod history;
 mod log;
+mod many_runs;
 mod memory;
 mod place;
 mod platter;

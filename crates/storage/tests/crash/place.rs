@@ -4,7 +4,7 @@ use crate::memory::NotedDisk;
 use crate::platter::Image;
 use crate::record;
 use base::{Bytes, Key, KeyRange};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -141,6 +141,44 @@ impl Place for Folder {
         let tables = LsmTables::open(&self.0.join("tables"), lsm_options());
         Ok(Arc::new(tables.map_err(|error| error.to_string())?))
     }
+}
+
+/// The rows of tables, or of a run, where `None` deletes one.
+pub type Rows = BTreeMap<Key, Option<Bytes>>;
+
+/// A run that overlaps every other, and overwrites or deletes some of their rows.
+pub fn overlapping_run(number: u64) -> Rows {
+    let key = |name: u64| Key::from([1, name].map(u64::to_be_bytes).concat());
+    let value = Some(Bytes::from(number.to_string()));
+    let names = [0, 1 + number % 7, 100 + number, u64::MAX];
+    let rows = names.into_iter().map(|name| (key(name), value.clone()));
+    rows.chain([(key(10 + number % 5), value.clone()), (key(100 + number / 3), None)]).collect()
+}
+
+/// What is left of these runs when they are added in order.
+pub fn live_rows(runs: impl IntoIterator<Item = Rows>) -> Rows {
+    let mut rows: Rows = runs.into_iter().fold(Rows::new(), |mut rows, run| {
+        rows.extend(run);
+        rows
+    });
+    rows.retain(|_, value| value.is_some());
+    rows
+}
+
+pub fn ingest(tables: &dyn Tables, run: &Rows) -> Result<u64, TablesError> {
+    tables.ingest(&mut run.iter().map(|(key, value)| (key, value.as_ref())))
+}
+
+/// The rows of the newest generation, on which reads of the range and of each key must agree.
+pub fn read_rows(tables: &dyn Tables) -> Result<Rows, TablesError> {
+    let (generation, mut rows) = (tables.generation(), Rows::new());
+    tables.scan(&KeyRange::all(), Direction::Forward, generation, &mut |key, value| {
+        rows.insert(key.clone(), value.cloned());
+        true
+    })?;
+    let values = tables.get(&Vec::from_iter(rows.keys().cloned()), generation)?;
+    assert!(values.iter().eq(rows.values()), "{values:?} are not the values of {rows:?}");
+    Ok(live_rows([rows]))
 }
 
 /// Directories for real files, in memory where the system has such a place. They go away with it.

@@ -252,6 +252,7 @@ impl Recorder {
 unsafe extern "C" {
     fn dlsym(handle: *mut c_void, symbol: *const c_char) -> *mut c_void;
     fn lseek64(fd: c_int, offset: i64, whence: c_int) -> i64;
+    fn __errno_location() -> *mut c_int;
 }
 
 const NEXT: *mut c_void = -1isize as *mut c_void;
@@ -280,12 +281,23 @@ unsafe fn path_of(path: *const c_char) -> PathBuf {
     PathBuf::from(OsStr::from_bytes(path.to_bytes()))
 }
 
+/// Whether this call is to fail, in which case `errno` is set.
+fn fails() -> bool {
+    let Some(errno) = crate::faults::next() else { return false };
+    // SAFETY: libc gives each thread a valid place for it.
+    unsafe { *__errno_location() = errno };
+    true
+}
+
 type Open = extern "C" fn(*const c_char, c_int, c_uint) -> c_int;
 
 /// # Safety
 /// As libc's.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn open64(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
+    if fails() {
+        return -1;
+    }
     if flags & O_CREAT != 0 {
         with(Recorder::catch_up);
     }
@@ -352,6 +364,9 @@ pub unsafe extern "C" fn ftruncate64(fd: c_int, len: i64) -> c_int {
 /// As libc's.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn fsync(fd: c_int) -> c_int {
+    if fails() {
+        return -1;
+    }
     let done = real!("fsync", extern "C" fn(c_int) -> c_int)(fd);
     if done == 0 {
         with(|recorder| recorder.syncs(fd));
