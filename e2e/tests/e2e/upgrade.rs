@@ -24,8 +24,7 @@ const MANUAL: &str = "upgrade.finalize=manual";
 #[test]
 #[ignore = "needs the previous release: cargo xtask upgrade"]
 fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
-    let old = env::var_os("UNDERPIN_OLD_BIN").map(PathBuf::from);
-    let old = old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds");
+    let old = previous_release();
     let mut cluster = Servers::start_with(3, &Setup { binary: Some(&old), ..Setup::default() });
     let mut stored = Stored::new(&cluster);
     let keys = Writers::start(&cluster.addresses(), 6);
@@ -91,21 +90,52 @@ fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
 }
 
 #[test]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+fn a_node_refuses_to_start_until_the_previous_upgrade_is_finalized() {
+    let old = previous_release();
+    let setup = Setup { binary: Some(&old), ..Setup::default() };
+    let mut cluster = Servers::formatted_with(3, &setup).set(MANUAL).started();
+    let mut stored = Stored::new(&cluster);
+    stop(&mut cluster, 0);
+    cluster.binaries.remove(&0);
+    let (status, said) = cluster.start_in_vain(0);
+    assert!(!status.success() && said.contains("underpin upgrade finalize"), "{said}");
+    assert_eq!(directory_format(&cluster), "underpin directory 1");
+
+    // The message says what to do.
+    cluster.binaries.insert(0, old.clone());
+    let mut cluster = cluster.started();
+    await_version(&cluster, 0, "0.2");
+    wait::until("the finalization", wait::READY, || {
+        run(&old, cluster.address(0), &["upgrade", "finalize"], "").status.success().then_some(())
+    });
+    stop(&mut cluster, 0);
+    cluster.binaries.remove(&0);
+    let cluster = cluster.started();
+    await_version(&cluster, 0, "0.3");
+    stored.look(&cluster);
+}
+
+#[test]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+fn older_data_rises_to_the_previous_version_while_a_node_is_down() {
+    let old = previous_release();
+    let setup = Setup { binary: Some(&old), ..Setup::default() };
+    let mut cluster = Servers::formatted_with(3, &setup).set(MANUAL).started();
+    await_version(&cluster, 0, "0.2");
+    cluster.kill_all();
+    cluster.binaries.clear();
+    (0..2).for_each(|node| Cluster::start(&mut cluster, node));
+    await_version(&cluster, 0, "0.3");
+    await_directory_format(&cluster, 2);
+}
+
+#[test]
 fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     let mut cluster = Servers::formatted(3);
     cluster.start_with_setting(1, MANUAL);
     let mut cluster = cluster.started();
-    let version = |cluster: &Servers, node, wanted: &str| {
-        let is_wanted = |status: &serde_json::Value| status["cluster_version"] == wanted;
-        wait::until(wanted, wait::READY, || {
-            cluster::status(cluster.address(node)).filter(is_wanted)
-        })
-    };
-    let format = |cluster: &Servers| {
-        let identity = std::fs::read_to_string(cluster.data(0).join("identity")).unwrap();
-        identity.lines().next().unwrap().to_owned()
-    };
-    version(&cluster, 0, "0.3");
+    await_version(&cluster, 0, "0.3");
     assert!(cluster.tell(0, &["status"]).contains("run: underpin upgrade finalize"));
     assert!(http::get(cluster.http(0), "/v1/status?brief").unwrap().contains("not finalized"));
 
@@ -115,9 +145,7 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     });
     let refused = run(place::underpin(), cluster.address(0), &["upgrade", "finalize"], "");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("n3 is down"), "{refused:?}");
-    wait::until("the previous release's format", wait::READY, || {
-        (format(&cluster) == "underpin directory 2").then_some(())
-    });
+    await_directory_format(&cluster, 2);
 
     let cluster = cluster.started();
     wait::until("the finalization", wait::READY, || {
@@ -125,11 +153,32 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
         done.status.success().then_some(())
     });
     for node in 0..3 {
-        assert!(version(&cluster, node, "0.4")["upgrade"].is_null());
+        assert!(await_version(&cluster, node, "0.4")["upgrade"].is_null());
     }
-    wait::until("the directory's new format", wait::READY, || {
-        (format(&cluster) == "underpin directory 3").then_some(())
-    });
+    await_directory_format(&cluster, 3);
+}
+
+fn previous_release() -> PathBuf {
+    let old = env::var_os("UNDERPIN_OLD_BIN");
+    old.expect("UNDERPIN_OLD_BIN, which `cargo xtask upgrade` builds").into()
+}
+
+/// Returns the node's status once it has this cluster version.
+fn await_version(cluster: &Servers, node: usize, wanted: &str) -> serde_json::Value {
+    wait::until(wanted, wait::READY, || {
+        cluster::status(cluster.address(node)).filter(|it| it["cluster_version"] == wanted)
+    })
+}
+
+/// The first line of the first node's identity.
+fn directory_format(cluster: &Servers) -> String {
+    let identity = std::fs::read_to_string(cluster.data(0).join("identity")).unwrap();
+    identity.lines().next().unwrap().to_owned()
+}
+
+fn await_directory_format(cluster: &Servers, format: u32) {
+    let wanted = format!("underpin directory {format}");
+    wait::until(&wanted, wait::READY, || (directory_format(cluster) == wanted).then_some(()));
 }
 
 fn stop(cluster: &mut Servers, node: usize) {
