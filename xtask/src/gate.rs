@@ -1,10 +1,11 @@
 //! What every change passes: `ci` is the whole gate, and `check` and `lint` are parts of it.
 
 use crate::steps::{END_TO_END_PACKAGE, Steps, has_nextest, tests_except};
-use crate::{background, cargo, changed, deep, e2e, lints, tidy};
+use crate::{background, cargo, changed, deep, e2e, exit, lints, root, tidy};
+use std::ffi::OsString;
 use std::process::{Command, ExitCode};
-use std::thread;
 use std::time::Instant;
+use std::{env, thread};
 
 /// The first thing that the gate says.
 const USUAL_TIME: &str = "The gate's first run is long. docs/verification.md says how long.";
@@ -12,8 +13,22 @@ const USUAL_TIME: &str = "The gate's first run is long. docs/verification.md say
 /// Programs that steps run.
 const PROGRAMS: [&str; 2] = ["underpin", "underpin-campaign"];
 
-/// The gate. Test clients are installed while the workspace compiles.
+/// The gate. It starts itself again with its compiler settings, so that every step inherits them.
 pub fn ci() -> ExitCode {
+    // A clone is built once, so what would make a second build faster only costs time.
+    let settings = [
+        ("CARGO_INCREMENTAL", OsString::from("0")),
+        ("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1".into()),
+        ("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/rustc").into()),
+    ];
+    if settings.iter().all(|(name, value)| env::var_os(name).as_ref() == Some(value)) {
+        return all_steps();
+    }
+    exit(env::current_exe().and_then(|it| Command::new(it).arg("ci").envs(settings).status()))
+}
+
+/// Test clients are installed while the workspace compiles.
+fn all_steps() -> ExitCode {
     eprintln!("{USUAL_TIME}");
     if !has_nextest() {
         eprintln!("With cargo-nextest it is faster, and shows the time of each test.");
