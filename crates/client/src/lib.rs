@@ -80,7 +80,7 @@ pub use claim::{Claim, Grant, WAIT_MAX};
 pub use client::{Client, Transaction};
 pub use ids::Ids;
 pub use level::Level;
-pub use lock::{Lock, LockOptions, Wish};
+pub use lock::{Lock, LockOptions};
 pub use options::Options;
 /// What ids look like, to take them apart without asking anybody.
 pub use protocols::snowflake;

@@ -39,10 +39,6 @@ pub struct LockOptions {
     pub shared: bool,
 }
 
-/// The earlier name of [`LockOptions`].
-#[doc(hidden)]
-pub type Wish = LockOptions;
-
 impl Default for LockOptions {
     fn default() -> LockOptions {
         LockOptions { lease: Duration::from_secs(10), wait: Duration::ZERO, shared: false }

@@ -49,9 +49,6 @@ pub use client::Options;
 pub use error::Error;
 pub use handle::{Handle, Settings};
 
-/// The earlier name of [`Backend`].
-pub use self::Backend as Keeper;
-
 use std::time::{Duration, Instant};
 
 /// A lock as one owner sees it. Who owns this value is the owner: it may acquire again what it has, and
