@@ -37,9 +37,6 @@ fn text(report: &Value) -> String {
         stored.row([format!("sealed with {id}"), count.to_string()]);
     }
     let stored = stored.text();
-    if report["finalized"] != true {
-        return format!("{stored}\nSecrets are not sealed until the upgrade is finalized.");
-    }
     let mut nodes = Table::new(["NODE", "KEYS"]);
     for node in list(&report["nodes"]) {
         let keys = match node["keys"].as_array().map(Vec::as_slice) {

@@ -16,22 +16,19 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base::Bytes;
 use gateway::book::Book;
+use kit::Context;
 use kit::secrets::{Sealing, key_of};
-use kit::{ClusterVersion, Context};
 use resources::tasks::supervise;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause while new secrets wait for a decision, or the upgrade is not finalized.
+/// The pause while new secrets wait for a decision.
 const SHORT_PAUSE: Duration = Duration::from_millis(100);
-/// A new cluster reaches its version a moment after it begins to serve. For this long after a start,
-/// new secrets wait for that instead of being stored in clear text.
-const START_TIME: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// The IDs of each node's keys, or `None` for a node that does not answer.
@@ -65,7 +62,6 @@ impl Keeper {
         while self.book.generation() == 0 {
             sleep(SHORT_PAUSE).await;
         }
-        let began = Instant::now();
         loop {
             let used = self.keys_of_access_keys();
             for id in used.iter().filter(|id| secrets.keys().ids().all(|own| own != *id)) {
@@ -78,7 +74,7 @@ impl Keeper {
             }
             let preferred = secrets.keys().ids().next().map(|id| Sealing::With(id.to_owned()));
             if preferred.as_ref().is_some_and(|preferred| *preferred != secrets.sealing()) {
-                secrets.set_sealing(self.choose(&used, began.elapsed() < START_TIME).await);
+                secrets.set_sealing(self.choose(&used).await);
             }
             if let Sealing::With(id) = secrets.sealing()
                 && self.is_first().await
@@ -86,14 +82,9 @@ impl Keeper {
             {
                 tracing::debug!("the stored secrets could not be sealed yet: {why}");
             }
-            let is_waiting = preferred.is_some()
-                && (secrets.sealing() == Sealing::Undecided || !self.is_finalized());
+            let is_waiting = preferred.is_some() && secrets.sealing() == Sealing::Undecided;
             sleep(if is_waiting { SHORT_PAUSE } else { PAUSE }).await;
         }
-    }
-
-    fn is_finalized(&self) -> bool {
-        self.context.cluster_version() >= ClusterVersion::V0_3
     }
 
     async fn is_first(&self) -> bool {
@@ -102,7 +93,7 @@ impl Keeper {
     }
 
     /// `used` are the keys that stored secrets are sealed with.
-    async fn choose(&self, used: &BTreeSet<String>, is_starting: bool) -> Sealing {
+    async fn choose(&self, used: &BTreeSet<String>) -> Sealing {
         let secrets = self.context.secrets();
         let first_that = |is_fit: &dyn Fn(&str) -> bool| {
             secrets.keys().ids().find(|id| is_fit(id)).map(|id| Sealing::With(id.to_owned()))
@@ -112,9 +103,7 @@ impl Keeper {
             other => first_that(&|id| used.contains(id)).unwrap_or(other),
         };
         let is_sealing = matches!(so_far, Sealing::With(_));
-        if !self.is_finalized() {
-            return if is_sealing || is_starting { so_far } else { Sealing::Off };
-        } else if !self.has_map().await {
+        if !self.has_map().await {
             return so_far;
         }
         let nodes = self.keys_by_node().await;
@@ -135,8 +124,8 @@ impl Keeper {
     async fn keys_by_node(&self) -> KeysByNode {
         let (peers, mut calls) = (self.context.peers(), JoinSet::new());
         for node in peers.nodes().await.iter() {
-            let (id, is_asked) = (node.id, node.alive && self.is_finalized());
-            let call = is_asked.then(|| peers.call(id, Bytes::new(), CALL_TIMEOUT));
+            let id = node.id;
+            let call = node.alive.then(|| peers.call(id, Bytes::new(), CALL_TIMEOUT));
             calls.spawn(async move {
                 let Some(call) = call else { return (id, None) };
                 let read = |ids: Bytes| {
@@ -169,7 +158,7 @@ impl Keeper {
         let nodes = self.keys_by_node().await.into_iter();
         let nodes = Vec::from_iter(nodes.map(|(node, keys)| json!({"node": node, "keys": keys})));
         Ok(json!({
-            "finalized": self.is_finalized(),
+            "finalized": true,
             "sealing_key": sealing,
             "nodes": nodes,
             "clear": clear,

@@ -103,20 +103,17 @@ impl<'a> Secrets<'a> {
         if self.needed.is_empty() {
             return Ok(());
         }
-        let response = session.json("GET", "/v1/secrets", None, Duration::ZERO)?;
-        let report = if response.status == 404 { Value::Null } else { response.json()? };
+        let report = session.json("GET", "/v1/secrets", None, Duration::ZERO)?.json()?;
         let nodes = Vec::from_iter(report["nodes"].as_array().into_iter().flatten());
         for id in std::mem::take(&mut self.needed) {
             let lacks = |node: &&&Value| {
                 node["keys"].as_array().is_some_and(|keys| keys.iter().all(|key| *key != id))
             };
-            let why = match nodes.iter().find(lacks) {
-                Some(node) => format!("node {} lacks that key", node["node"]),
-                None if report["finalized"] == true => continue,
-                None => "the cluster's upgrade to this version is not finalized".to_owned(),
-            };
-            let what =
-                format!("the backup has secrets that are sealed with the key {id}, and {why}");
+            let Some(node) = nodes.iter().find(lacks) else { continue };
+            let what = format!(
+                "the backup has secrets that are sealed with the key {id}, and node {} lacks that key",
+                node["node"]
+            );
             return Err(Failed::new(Exit::Denied, what).help(
                 "append the original cluster's `secrets.key_file` to that of every node, and \
                  restart them; or restore everything else with --without-secrets",
