@@ -22,8 +22,17 @@ pub enum Verb {
 /// Carries it out.
 pub fn run(Verb::Finalize(connect): &Verb) -> Done {
     let mut client = connect.client(0)?;
+    let status = status::ask(&mut client)?;
+    let (runs, latest) = (word(&status["version"]), ClusterVersion::LATEST);
+    // A node of the previous release finalizes the upgrade to that one, and reports success.
+    let version =
+        if runs.starts_with(&format!("{latest}.")) { latest } else { ClusterVersion::PREVIOUS };
+    if version < latest && status["cluster_version"] == version.to_string() {
+        let why = format!("n{} runs {runs}", status["node"]);
+        return Err(refused(&why).help("upgrade all nodes first"));
+    }
     match client.call(&Command::repeatable(["UNDERPIN.NODE", "FINALIZE"])) {
-        Ok(_) => put(&format!("the cluster version is {}", ClusterVersion::LATEST)),
+        Ok(_) => put(&format!("the cluster version is {version}")),
         Err(error @ Error::Refused { .. }) => {
             Err(obstacle(&status::ask(&mut client)?).unwrap_or_else(|| Failed::call(error)))
         }
@@ -33,11 +42,6 @@ pub fn run(Verb::Finalize(connect): &Verb) -> Done {
 
 /// Why the cluster cannot finalize now, if its status shows that.
 fn obstacle(status: &Value) -> Option<Failed> {
-    let refused = |why: &str| Failed::new(Exit::Conflict, format!("cannot finalize: {why}"));
-    if status.get("cluster_version").is_none() {
-        let why = format!("n{} runs {}", status["node"], word(&status["version"]));
-        return Some(refused(&why).help("upgrade all nodes first"));
-    }
     if let Some(node) = list(&status["nodes"]).iter().find(|node| node["live"] == false) {
         let help = "start it with the new release, or replace it if it is lost";
         return Some(refused(&format!("n{} is down", node["node"])).help(help));
@@ -45,4 +49,8 @@ fn obstacle(status: &Value) -> Option<Failed> {
     let upgrade = status["upgrade"].as_object()?;
     let help = word(&upgrade["do"]);
     (!help.contains("finalize")).then(|| refused(&word(&upgrade["what"])).help(help))
+}
+
+fn refused(why: &str) -> Failed {
+    Failed::new(Exit::Conflict, format!("cannot finalize: {why}"))
 }
