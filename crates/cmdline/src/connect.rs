@@ -119,8 +119,7 @@ impl Connect {
     }
 }
 
-/// The port of another listener ("http", "zookeeper") of the node that `client` reaches. Nodes of
-/// earlier versions do not report it.
+/// The port of another listener ("http", "zookeeper") of the node that `client` reaches, if it has one.
 pub fn listener_port(client: &mut Client, listener: &str) -> Result<Option<u16>, Failed> {
     let info = client.call(&Command::read(["INFO", "server"])).map_err(Failed::call)?;
     let field = format!("{listener}_port:");

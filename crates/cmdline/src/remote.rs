@@ -2,7 +2,7 @@
 
 use crate::connect::Connect;
 use crate::session::Session;
-use client::{Client, Command, Error, ErrorReason, Options, Value};
+use client::{Client, Command, Error, Options, Value};
 use kit::cli::report::Failed;
 use kit::handle::db::Bucket;
 use std::cell::OnceCell;
@@ -65,10 +65,6 @@ impl kit::cli::Remote for Remote {
 pub fn system_buckets(client: &mut Client) -> Result<Option<Value>, Failed> {
     match client.call(&Command::read(["UNDERPIN.BUCKET", "SYSTEM", "LIST"])) {
         Err(Error::Denied { .. }) => Ok(None),
-        // The node is of a version without them.
-        Err(error) if error.reason() == Some(ErrorReason::Syntax) => {
-            Ok(Some(Value::Array(Vec::new())))
-        }
         listed => listed.map(Some).map_err(Failed::call),
     }
 }

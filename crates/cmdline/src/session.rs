@@ -56,7 +56,7 @@ impl Session {
     }
 
     /// Upgrades a connection to another protocol, and returns a socket that leads to it. Returns
-    /// `None` if the node lacks the route, or does not allow it.
+    /// `None` if the node does not allow it.
     pub fn upgrade(
         &self,
         path: &str,
@@ -221,7 +221,7 @@ fn find(endpoint: usize, options: &Options) -> Result<Target, Failed> {
     let (listener, setting) = if tls { ("tls_http", "tls.http") } else { ("http", "listen.http") };
     let port = listener_port(&mut client, listener)?.ok_or_else(|| {
         Failed::new(Exit::Usage, format!("the node at {address} reports no port for `{setting}`"))
-            .help(format!("this command uses HTTP: set `{setting}`, and upgrade an older node"))
+            .help(format!("this command uses HTTP: set `{setting}`"))
     })?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
     Ok(Target { endpoint, host, port, tls })

@@ -134,7 +134,7 @@ impl Side {
         let mut client = open()?;
         let sees_lifetimes = match client.lifetime("/") {
             Ok(_) | Err(TreeError::Refused(code::NO_AUTH)) => true,
-            // ZooKeeper and earlier versions end the connection.
+            // ZooKeeper ends the connection.
             Err(_) => false,
         };
         let client = if sees_lifetimes { client } else { open()? };
@@ -412,7 +412,7 @@ impl Copy {
             match self.to.client.number(path, next) {
                 Ok(()) => return Ok(()),
                 Err(TreeError::Refused(code::NO_AUTH)) => {}
-                // It is not Underpin, or an older one.
+                // It is not Underpin.
                 Err(_) => {
                     self.numbers = false;
                     self.to.again().map_err(|error| failed(path, error))?;

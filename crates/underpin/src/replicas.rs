@@ -50,9 +50,7 @@ fn show(client: &mut Client) -> Done {
         say("system buckets are not shown, since that needs the rules +@all ~*");
     }
     let mut table = Table::new(["OF", "REPLICAS"]);
-    // Earlier versions have no such setting.
-    let default = status["default_replicas"].as_u64().unwrap_or(3);
-    table.row(["(cluster)".to_owned(), default.to_string()]);
+    table.row(["(cluster)".to_owned(), status["default_replicas"].to_string()]);
     for bucket in [Some(own), system].iter().flatten().filter_map(Value::items).flatten() {
         table.row(["name", "copies"].map(|name| crate::bucket::field(bucket, name)));
     }

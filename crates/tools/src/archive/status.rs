@@ -2,7 +2,7 @@
 //!
 //! It keeps two JSON objects beside its lease, in a bucket that is not archived, so they cause no point.
 //! `archiver/ID` describes the process. `progress/ID` describes the archive, and so stays true while a
-//! successor starts or fails. Older archivers write neither, which the page sees by the lease's owner.
+//! successor starts or fails.
 
 use super::{Forget, Run};
 use crate::backup::{buckets, now_ms};

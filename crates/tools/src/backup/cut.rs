@@ -16,7 +16,6 @@ use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
 use kit::cli::report::{Failed, say};
 use kit::handle::db::log::LogId;
 use std::cell::Cell;
-use std::sync::Once;
 use std::time::{Duration, Instant};
 
 /// How long the tree may stay paused, in each attempt.
@@ -72,11 +71,6 @@ impl Cut {
             Some(tree) => snapshot_with_tree(&mut client, logs, tree)?,
             None => timed(|| SnapshotRead::open_with(&mut client, logs, None))?,
         };
-        if logs && snapshot.log_ends.is_none() {
-            static WARNED: Once = Once::new();
-            let warning = "warning: until all nodes are upgraded, topics may be ahead of the rest";
-            WARNED.call_once(|| say(warning));
-        }
         let ((buckets, parts, newer), ended_ms) = (Default::default(), now_ms());
         let pause_ms = pause.as_millis() as u64;
         Ok(Cut {
@@ -101,15 +95,14 @@ impl Cut {
         with_users: bool,
     ) -> Result<(), Failed> {
         for attempt in 1.. {
-            let has_ends = self.cut_services(hooks)?;
+            // A node that has not yet heard of a new log opens a snapshot without it.
+            let lacks_new_log = !self.cut_services(hooks)?;
             let confirmed = tree.as_deref_mut().map(Mirror::confirm).transpose()?;
             let is_late = tree.as_ref().is_some_and(|tree| tree.is_ahead());
-            // A node that has not yet heard of a new log opens a snapshot without it.
-            let lacks_new_log = !has_ends && self.snapshot.log_ends.is_some();
             if attempt == SNAPSHOTS_MAX || !lacks_new_log && (is_late || confirmed != Some(false)) {
                 self.newer.extend(is_late.then(|| "the tree".to_owned()));
-                self.newer.extend((!has_ends).then(|| "topics".to_owned()));
                 if lacks_new_log {
+                    self.newer.push("topics".to_owned());
                     say("warning: a topic that has just been created may be ahead of the rest");
                 }
                 break;
@@ -163,7 +156,6 @@ fn snapshot_with_tree(
     loop {
         let pause = pauses.next().filter(|_| tree.is_worth_a_pause());
         let (snapshot, opening) = timed(|| SnapshotRead::open_with(client, logs, pause))?;
-        let pause = pause.filter(|_| snapshot.log_ends.is_some());
         let (began, followed) = (Instant::now(), tree.follow_snapshot());
         tree.is_late = pause.is_none() || !snapshot.resume_tree(client);
         let reading = pause.map_or(Duration::ZERO, |_| began.elapsed());
@@ -241,7 +233,7 @@ impl Snapshot for SystemRows<'_> {
     }
 
     fn log_end(&self, log: LogId) -> Option<u64> {
-        let end = self.snapshot.log_ends.as_ref().and_then(|ends| ends.get(&log)).copied();
+        let end = self.snapshot.log_ends.get(&log).copied();
         self.lacks_log.set(self.lacks_log.get() || end.is_none());
         end
     }

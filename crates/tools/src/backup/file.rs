@@ -32,7 +32,7 @@ const BLOCK_BYTES_MAX: u32 = 160 << 20;
 const PIECE_BYTES: usize = 16 << 20;
 const PIECE: u8 = 255;
 const LAST_PIECE: u8 = 254;
-/// The kind of a block of keys that has slices. Earlier versions refuse it before they store anything.
+/// The kind of a block of keys that has slices.
 const KEYS_WITH_SLICES: u8 = 8;
 /// The kind of a block of users.
 pub const USERS: u8 = 7;
@@ -98,7 +98,7 @@ impl Bucket {
     }
 
     /// Notes that the backup also has the blocks that its rows are positions in, if there are any.
-    /// It takes the place of a setting, because earlier versions ignore unknown ones.
+    /// It is stored as a setting.
     pub fn mark_saved_with_blocks(&mut self) {
         self.settings.push((WITH_BLOCKS.to_owned(), 1));
     }
@@ -293,7 +293,7 @@ impl Part {
                 out.u8(3);
                 out.varint(nodes.len() as u64);
                 nodes.iter().for_each(|node| node.encode(&mut out));
-                // Without these, earlier versions can read the block too.
+                // A block that ends here has only persistent nodes.
                 if nodes.iter().any(|node| node.lifetime != Lifetime::Persistent) {
                     nodes.iter().for_each(|node| write_lifetime(&mut out, node.lifetime));
                 }

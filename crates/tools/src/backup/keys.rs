@@ -67,7 +67,7 @@ impl Saved {
             .left_out
             .iter()
             .fold(failed, |failed, key| failed.line("key", key.escape_ascii().to_string()));
-        Err(failed.help("upgrade all nodes; for a stream, acknowledge its pending entries"))
+        Err(failed.help("for a stream, acknowledge its pending entries"))
     }
 }
 

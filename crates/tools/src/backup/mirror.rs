@@ -58,7 +58,6 @@ struct Copy {
     changed: BTreeSet<String>,
     /// Of these only the number of children has changed.
     numbers: BTreeSet<String>,
-    sees_lifetimes: bool,
     /// Whether it is not of one instant.
     is_behind: bool,
 }
@@ -188,10 +187,10 @@ impl Mirror {
         if self.clients.is_some() {
             return Ok(());
         }
-        let (mut client, mut stats, sees_lifetimes) = self.access.open_to_read()?;
+        let (mut client, mut stats) = self.access.open_to_read()?;
         (self.acls_ms, self.acls_zxid) = (now_ms(), stats.sync().map_err(|it| failed("/", it))?);
         client.watch("/", true).map_err(|error| failed("/", error))?;
-        self.copy = Copy { sees_lifetimes, left: ["/".to_owned()].into(), ..Copy::default() };
+        self.copy = Copy { left: ["/".to_owned()].into(), ..Copy::default() };
         self.copy.catch_up(&mut client)?;
         // Reading a large tree outlasts an idle session.
         if stats.sync().is_err() {
@@ -248,7 +247,7 @@ impl Mirror {
         let mut nodes = self.copy.nodes.values().map(|it| &it.0);
         let masked = nodes.find(|node| node.acls.iter().any(is_masked));
         let is_inexact = self.is_ahead() || self.acls_lacking_since().is_some();
-        let is_incomplete = masked.is_some() || !self.copy.sees_lifetimes || is_inexact;
+        let is_incomplete = masked.is_some() || is_inexact;
         if std::mem::replace(&mut self.has_warned, is_incomplete) {
             return;
         }
@@ -260,12 +259,6 @@ impl Mirror {
             say("warning: the tree could not be read during a pause, so it is ahead of the rest");
         } else if is_inexact {
             say("warning: the latest changes of the znodes' ACLs may be missing");
-        }
-        if !self.copy.sees_lifetimes {
-            say(
-                "warning: this server is too old to show container and TTL znodes, so any that it \
-                 has are saved as persistent ones",
-            );
         }
         if let Some(node) = masked {
             say(&format!(
@@ -366,8 +359,7 @@ impl Copy {
     fn look(&mut self, client: &mut TreeClient, path: &str) -> Result<(), TreeError> {
         let (data, stat) = client.read(path)?;
         let lifetime = match stat.ephemeral_owner {
-            0 if self.sees_lifetimes => client.lifetime(path)?,
-            0 => Lifetime::Persistent,
+            0 => client.lifetime(path)?,
             _ => Lifetime::Ephemeral,
         };
         if lifetime == Lifetime::Ephemeral {

@@ -313,12 +313,11 @@ fn restore_subtree(
         return Err(request.missing("znode"));
     }
     nodes.sort_by(|a, b| a.path.cmp(&b.path));
-    let mut tree = access.open_and_probe()?;
+    let mut tree = access.open()?;
     for parent in to.match_indices('/').skip(1).map(|(at, _)| &to[..at]) {
         let is_missing =
-            tree.0.exists(parent).map_err(|error| tree::failed(parent, error))?.is_none();
-        match is_missing
-            .then(|| tree.0.create(parent, b"", &[Acl::open()], znodes::Mode::Persistent))
+            tree.exists(parent).map_err(|error| tree::failed(parent, error))?.is_none();
+        match is_missing.then(|| tree.create(parent, b"", &[Acl::open()], znodes::Mode::Persistent))
         {
             None | Some(Ok(_) | Err(TreeError::Refused(code::NODE_EXISTS))) => {}
             Some(Err(error)) => return Err(tree::failed(parent, error)),

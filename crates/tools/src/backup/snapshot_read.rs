@@ -5,7 +5,7 @@
 
 use super::file::{DUMP, Key, SLICE, SLICES_END, STRING, UNREADABLE};
 use base::Bytes;
-use client::{Client, Command, Error, ErrorReason, Value};
+use client::{Client, Command, Error, Value};
 use kit::cli::report::{Exit, Failed};
 use kit::handle::db::log::LogId;
 use state::keyspace::row;
@@ -33,8 +33,8 @@ pub struct SnapshotRead {
     name: String,
     /// Its shards. The bucket 0 stands for all databases.
     pub shards: Vec<Shard>,
-    /// The ends of the logs that have paused for it. `None` if only shards of keys have paused.
-    pub log_ends: Option<BTreeMap<LogId, u64>>,
+    /// The ends of the logs that have paused for it.
+    pub log_ends: BTreeMap<LogId, u64>,
     /// Whether the slices of a collection are joined in memory.
     pub joins_slices: bool,
     /// Whether a node has lost its part.
@@ -54,29 +54,18 @@ impl SnapshotRead {
     }
 
     /// The same with the ends of all logs, and with a tree that stays paused for some time or until
-    /// it is [resumed](SnapshotRead::resume_tree), as far as the cluster supports that.
+    /// it is [resumed](SnapshotRead::resume_tree).
     pub fn open_with(
         client: &mut Client,
         logs: bool,
         tree: Option<Duration>,
     ) -> Result<SnapshotRead, Failed> {
-        let plain = || Command::read(["UNDERPIN.MOMENT", "OPEN"]);
-        let mut command = if logs { plain().word("LOGS") } else { plain() };
+        let plain = Command::read(["UNDERPIN.MOMENT", "OPEN"]);
+        let mut command = if logs { plain.word("LOGS") } else { plain };
         if let Some(pause) = tree {
             command = command.word("TREE").word(pause.as_millis().to_string());
         }
-        let answer = match client.call(&command) {
-            // A node of an earlier version does not know these words.
-            Err(error) if error.reason() == Some(ErrorReason::Syntax) => client.call(&plain()),
-            answer => answer,
-        };
-        let answer = answer.map_err(|error| match error.reason() {
-            Some(ErrorReason::UnknownCommand) => {
-                Failed::new(Exit::Usage, "the cluster is of an earlier version")
-                    .help("back it up with that version's `underpin backup`")
-            }
-            _ => Failed::call(error),
-        })?;
+        let answer = client.call(&command).map_err(Failed::call)?;
         let snapshot_read = || {
             let (name, rest) = answer.items()?.split_first()?;
             let shard = |of: &[Value]| {
@@ -86,10 +75,8 @@ impl SnapshotRead {
             let end = |of: &[Value]| {
                 Some((LogId::of_key(of[0].bytes()?)?, of[1].integer()?.try_into().ok()?))
             };
-            let log_ends = match rest.last().and_then(Value::items) {
-                Some(logs) => Some(logs.chunks_exact(2).map(end).collect::<Option<_>>()?),
-                None => None,
-            };
+            let logs = rest.last().and_then(Value::items).unwrap_or_default();
+            let log_ends = logs.chunks_exact(2).map(end).collect::<Option<_>>()?;
             Some(SnapshotRead {
                 name: name.text()?.to_owned(),
                 shards,
@@ -278,11 +265,8 @@ impl SnapshotRead {
         loop {
             self.keep(client)?;
             let ask = self.ask("VALUE", shard, bucket, key);
-            let found = match client.call(&ask.word(from.to_string()).word(count.to_string())) {
-                Err(Error::Refused { .. }) => None, // Some node is of an earlier version.
-                answer => self.understand(answer)?.0.pop(),
-            };
-            let Some(slice) = found else {
+            let answer = client.call(&ask.word(from.to_string()).word(count.to_string()));
+            let Some(slice) = self.understand(answer)?.0.pop() else {
                 match (from, std::mem::replace(&mut count, 1)) {
                     (0, 1) => return take(self.leave_out(key)),
                     (_, 1) => return Err(odd()),

@@ -321,7 +321,7 @@ impl<'a> Target<'a> {
         let Some(access) = self.tree_access.as_ref().filter(|_| !nodes.is_empty()) else {
             return Ok(());
         };
-        let tree = access.open_and_probe()?;
+        let tree = access.open()?;
         let omitted = tree_restore::restore(tree, &self.backup, nodes, self.replaces())?;
         omitted.taken.iter().for_each(|path| self.begun.note(format!("znode {path}")));
         refused.0.extend(omitted.denied);

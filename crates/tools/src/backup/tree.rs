@@ -5,7 +5,7 @@ use super::tree_stats::{Stats, lost};
 use client::Options;
 use client::tree::{TreeClient, TreeError, code, four_letters};
 use cmdline::session::Session;
-use kit::cli::report::{Exit, Failed, say};
+use kit::cli::report::{Exit, Failed};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -36,10 +36,6 @@ impl Access {
             let what = match (is_id, server.contains("version:")) {
                 (true, _) if id == cluster => continue,
                 (true, _) => format!("{endpoint} belongs to cluster {id}, not to {cluster}"),
-                (false, true) if server.contains("underpin") => {
-                    say(&format!("warning: {endpoint} is too old to say which cluster it is of"));
-                    continue;
-                }
                 (false, true) => format!("{endpoint} is not a node of this cluster"),
                 // It is down, which `open` reports unless another endpoint answers.
                 (false, false) => continue,
@@ -103,33 +99,21 @@ impl Access {
         Ok(client)
     }
 
-    /// The same, with whether the server tells container and TTL nodes from persistent ones.
-    pub fn open_and_probe(&self) -> Result<(TreeClient, bool), Failed> {
-        let mut client = self.open()?;
-        match client.lifetime("/") {
-            Ok(_) | Err(TreeError::Refused(code::NO_AUTH)) => Ok((client, true)),
-            // An earlier version ends the connection.
-            Err(TreeError::Refused(code::UNIMPLEMENTED)) => Ok((self.open()?, false)),
-            Err(error) => Err(failed("/", error)),
-        }
-    }
-
-    /// Two sessions for reading all nodes, with whether the server tells their lifetimes. Over HTTP,
-    /// no access list holds an administrator back.
-    pub(super) fn open_to_read(&self) -> Result<(TreeClient, Stats, bool), Failed> {
+    /// Two sessions for reading all nodes. Over HTTP, no access list holds an administrator back.
+    pub(super) fn open_to_read(&self) -> Result<(TreeClient, Stats), Failed> {
         self.with_any_node(Access::open_both)
     }
 
-    fn open_both(&self) -> Result<(TreeClient, Stats, bool), Failed> {
-        let (mut client, sees_lifetimes) = self.open_and_probe()?;
+    fn open_both(&self) -> Result<(TreeClient, Stats), Failed> {
+        let mut client = self.open()?;
         let mut is_administrator = self.through_http.is_some();
         match is_administrator.then(|| client.add_auth(ADMINISTRATOR, "")) {
             None | Some(Ok(())) => {}
-            // An earlier version ends the connection, and so does a cluster without passwords.
+            // A cluster without passwords ends the connection.
             Some(Err(TreeError::Refused(_))) => (client, is_administrator) = (self.open()?, false),
             Some(Err(error)) => return Err(failed("/", error)),
         }
-        Ok((client, self.open_stats(is_administrator)?, sees_lifetimes))
+        Ok((client, self.open_stats(is_administrator)?))
     }
 
     fn open_stats(&self, is_administrator: bool) -> Result<Stats, Failed> {
@@ -158,7 +142,7 @@ fn tunnel(options: &Options) -> Result<TcpStream, Failed> {
     upgrade(options)?.ok_or_else(refused)
 }
 
-/// A connection to the tree through the HTTP port, if the node and the user's rights allow it.
+/// A connection to the tree through the HTTP port, if the user's rights allow it.
 pub fn upgrade(options: &Options) -> Result<Option<TcpStream>, Failed> {
     Session::new(options.clone()).upgrade("/v1/tree/session", "zookeeper")
 }

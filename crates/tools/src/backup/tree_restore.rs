@@ -10,7 +10,6 @@ use client::tree::{Acl, Lifetime, TreeClient, TreeError, code};
 use kit::cli::report::{Failed, say};
 use sha1_smol::Sha1;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 /// Nodes that every tree has.
 const ALWAYS: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
@@ -33,7 +32,7 @@ pub struct Omitted {
 
 /// Stores the nodes of the backup with this name, and `replaces` existing ones or not.
 pub fn restore(
-    (client, sees_lifetimes): (TreeClient, bool),
+    client: TreeClient,
     backup: &[u8],
     nodes: &[Node],
     replaces: bool,
@@ -42,7 +41,7 @@ pub fn restore(
     let hash = base::base64::encode(&Sha1::from(&proof).digest().bytes());
     let own = Acl { scheme: "digest".into(), id: format!("{USER}:{hash}"), ..Acl::open() };
     let (written, expiring, omitted) = Default::default();
-    let mut restore = Restore { client, own, sees_lifetimes, replaces, written, expiring, omitted };
+    let mut restore = Restore { client, own, replaces, written, expiring, omitted };
     if nodes.iter().any(is_protected) {
         restore.client.add_auth("digest", &proof).map_err(|error| failed("/", error))?;
     }
@@ -52,7 +51,7 @@ pub fn restore(
     others.iter().try_for_each(|node| restore.make(node))?;
     // The children that were made count too.
     for node in others.iter().filter(|node| node.number > 0 && !is_internal(node)) {
-        let result = number_from(&mut restore.client, &node.path, node.number);
+        let result = restore.client.number(&node.path, node.number);
         // An earlier try may have finished this node.
         let is_done = result == Err(TreeError::Refused(code::NO_AUTH))
             && matches!(restore.client.exists(&node.path), Ok(Some(it)) if number(&it) >= node.number);
@@ -73,8 +72,6 @@ struct Restore<'a> {
     client: TreeClient,
     /// The entry for its own login.
     own: Acl,
-    /// See [`Access::open_and_probe`](super::tree::Access::open_and_probe).
-    sees_lifetimes: bool,
     /// Whether a node that exists gets the backup's data and access list.
     replaces: bool,
     /// The nodes that have that entry.
@@ -204,9 +201,9 @@ impl<'a> Restore<'a> {
     /// Returns what ends the cluster's node, if that is known.
     fn compare_lifetime(&mut self, node: &Node) -> Result<Option<Lifetime>, TreeError> {
         let Node { path, lifetime, .. } = node;
-        let own = match self.sees_lifetimes.then(|| self.client.lifetime(path)) {
-            None | Some(Err(TreeError::Refused(_))) => return Ok(None),
-            Some(own) => own?,
+        let own = match self.client.lifetime(path) {
+            Err(TreeError::Refused(_)) => return Ok(None),
+            own => own?,
         };
         if own != *lifetime {
             let (own, saved) = (describe(own), describe(*lifetime));
@@ -269,20 +266,5 @@ fn describe(lifetime: Lifetime) -> String {
         Lifetime::Ephemeral => "ephemeral".into(),
         Lifetime::Container => "a container".into(),
         Lifetime::Ttl(ttl_ms) => format!("a node with a TTL of {ttl_ms} ms"),
-    }
-}
-
-/// The next numbered child of `path` gets at least this number.
-fn number_from(client: &mut TreeClient, path: &str, next: i32) -> Result<(), TreeError> {
-    // What a new cluster says until its nodes know each other's versions.
-    const NOT_UNDERSTOOD: i32 = -5;
-    let until = Instant::now() + Duration::from_secs(10);
-    loop {
-        match client.number(path, next) {
-            Err(TreeError::Refused(NOT_UNDERSTOOD)) if Instant::now() < until => {
-                std::thread::sleep(Duration::from_millis(100));
-            }
-            result => return result,
-        }
     }
 }

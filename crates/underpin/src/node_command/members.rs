@@ -209,7 +209,7 @@ fn send(client: &mut Client, word: &str, node: u64) -> Result<(), Error> {
 mod tests {
     use super::*;
 
-    /// The replies are spelled out, because servers of earlier versions send exactly these.
+    /// The replies are spelled out, because the command recognizes them by their text.
     #[test]
     fn remove_waits_only_while_the_node_is_draining() {
         let waits = |reply| is_still_draining(&Error::refused(reply));

@@ -6,7 +6,7 @@
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
-use client::{Client, Command, ErrorReason, Options};
+use client::{Client, Command, Options};
 use cmdline::remote::Remote;
 use kit::cli::Remote as _;
 use serde_json::Value;
@@ -45,10 +45,7 @@ pub enum Step {
 pub fn run(args: &Args) -> Done {
     let (options, node) = (args.connect.options(0)?, args.node);
     let risks = wait_until_none(Duration::from_secs(args.wait.into()), || {
-        let risks = risks_of_shards(&options, node, false)?.ok_or_else(|| {
-            Failed::new(Exit::Usage, "the node that was asked is of a version without this check")
-                .help("name an upgraded node with --endpoint")
-        })?;
+        let risks = risks_of_shards(&options, node, false)?;
         if risks.is_empty() { risks_of_services(&options, node) } else { Ok(risks) }
     })?;
     match risks.is_empty() {
@@ -60,13 +57,10 @@ pub fn run(args: &Args) -> Done {
 }
 
 /// Fails if a step would cost a quorum or the last copy of anything, or if the check itself fails.
-/// A cluster that is older, or whose HTTP port is out of reach, is only warned of.
+/// If the HTTP port is out of reach, it only warns.
 pub fn check(options: &Options, node: u64, step: Step) -> Done {
     let risks = wait_until_none(PATIENCE, || {
-        let Some(risks) = risks_of_shards(options, node, step != Step::Replace)? else {
-            say("warning: the cluster's version cannot check whether this is safe");
-            return Ok(Vec::new());
-        };
+        let risks = risks_of_shards(options, node, step != Step::Replace)?;
         if !risks.is_empty() || step == Step::Drain {
             return Ok(risks);
         }
@@ -105,22 +99,14 @@ fn wait_until_none(
     }
 }
 
-/// Returns `None` if the node that answers is too old to know.
-fn risks_of_shards(
-    options: &Options,
-    node: u64,
-    drains: bool,
-) -> Result<Option<Vec<String>>, Failed> {
+fn risks_of_shards(options: &Options, node: u64, drains: bool) -> Result<Vec<String>, Failed> {
     let command = Command::read(["UNDERPIN.NODE", "RISKS", &node.to_string()]);
-    let listed = match Client::new(options.clone()).call(&command) {
-        Err(error) if error.reason() == Some(ErrorReason::Syntax) => return Ok(None),
-        listed => listed.map_err(Failed::call)?,
-    };
+    let listed = Client::new(options.clone()).call(&command).map_err(Failed::call)?;
     let reason = |risk: &client::Value| {
         let passes = drains && risk.get("drainable")?.integer() == Some(1);
         Some(risk.get("reason")?.text()?.to_owned()).filter(|_| !passes)
     };
-    Ok(Some(listed.items().unwrap_or_default().iter().filter_map(reason).collect()))
+    Ok(listed.items().unwrap_or_default().iter().filter_map(reason).collect())
 }
 
 fn reach_http(options: &Options) -> Done {

@@ -143,7 +143,7 @@ impl Token {
             items.filter_map(|item| item.as_str().map(str::to_owned)).collect()
         };
         let (endpoints, settings) = (words("endpoints"), words("settings"));
-        let tls = json["tls"] == true; // Earlier versions have no word on it.
+        let tls = json["tls"] == true;
         match (word("cluster"), word("secret")) {
             (Some(cluster), Some(secret)) if !endpoints.is_empty() => {
                 let (password, keys) = (word("password"), word("keys"));

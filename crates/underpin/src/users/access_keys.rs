@@ -4,7 +4,7 @@ use super::line;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Exit, Failed, list, put, say};
-use client::{Client, Command, ErrorReason};
+use client::{Client, Command};
 use host::users::seal;
 use state::users::{Users, decode};
 
@@ -77,14 +77,7 @@ fn users(client: &mut Client) -> Result<Users, Failed> {
 
 fn change(client: &mut Client, user: &[u8], rule: &str) -> Done {
     let words = [b"ACL", &b"SETUSER"[..], user, rule.as_bytes()].map(base::Bytes::copy_from_slice);
-    client.call(&Command::repeatable(words)).map(drop).map_err(|error| match error.reason() {
-        // An older leader does not know the rule, and would quote the secret.
-        Some(ErrorReason::AclRuleSyntax) => {
-            Failed::new(Exit::No, "access keys need a newer version on every node")
-                .help("finish the upgrade")
-        }
-        _ => Failed::call(error),
-    })
+    client.call(&Command::repeatable(words)).map(drop).map_err(Failed::call)
 }
 
 fn draw<const N: usize>(alphabet: &[u8; 32]) -> String {
