@@ -149,7 +149,7 @@ pub trait Snapshot {
     /// The first rows whose keys begin with a prefix, up to a number.
     fn scan(&mut self, bucket: &Bucket, prefix: &[u8], limit: usize) -> Result<Vec<Row>, Failed>;
 
-    /// Where a log ended. It is unknown while the cluster has nodes of an earlier version.
+    /// Where a log ended. It may be unknown for a log that has just been created.
     fn log_end(&self, _log: LogId) -> Option<u64> {
         None
     }

@@ -41,7 +41,7 @@ pub fn decode<T: Field>(row: Bytes) -> topics::Result<T> {
     Ok(decode_extended::<T, bool>(row)?.0)
 }
 
-/// A row with a later addition, which earlier versions ignore and drop.
+/// A row with an addition, which is left out if it has its default.
 pub fn encode_extended<T: Field, U: Field + PartialEq>(value: T, mut addition: U) -> Bytes {
     let mut out = Codec::writer(FORMAT.into(), true);
     if addition != U::default() {

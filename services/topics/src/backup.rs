@@ -36,8 +36,7 @@ use std::time::{Duration, Instant};
 const RETRY_MAX: Duration = Duration::from_secs(60);
 /// A node refuses a read if records are deleted at that moment. The next one begins behind them.
 const READ_RETRIES: usize = 100;
-/// In a block, this stands in place of an offset before the deleted messages. No batch can have it,
-/// so the restore of an earlier version fails and does not ignore them.
+/// In a block, this stands in place of an offset before the deleted messages. No batch can have it.
 const DELETED_TAG: u64 = u64::MAX;
 /// The same before a round.
 const ROUND_TAG: u64 = u64::MAX - 1;
@@ -122,14 +121,7 @@ impl Restorer for Import {
 /// Passes it to the cluster, unless the page's topic is not there.
 fn restore_round(session: &dyn Session, page: &Page, round: &Round) -> Result<(), Failed> {
     let target = format!("/v1/topics/{}/partitions/{}/rounds", escape(&page.topic), page.partition);
-    let is_restored = |it: &Value| it["id"] == page.id && it["name"] == page.topic;
-    if send(session, "POST", &target, Some(&json!({"id": page.id, "round": round})))?.is_none()
-        && list(session)?.iter().any(is_restored)
-    {
-        let what = "the node is too old for this backup, and would publish some records again";
-        return Err(Failed::new(Exit::No, what).help("upgrade the cluster"));
-    }
-    Ok(())
+    send(session, "POST", &target, Some(&json!({"id": page.id, "round": round}))).map(drop)
 }
 
 fn malformed(why: impl std::fmt::Display) -> Failed {

@@ -41,7 +41,7 @@ const CHANGED: &str = "changed";
 const FORMER_NAME_LASTS: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// The longest name, as in Kafka.
 const NAME_BYTES_MAX: usize = 249;
-/// Some fields of a topic are stored like its configuration, which earlier versions carry along.
+/// Some fields of a topic are stored like its configuration.
 const ACTIVE_SEGMENT_KEY: &str = "underpin.active.segment";
 const AHEAD_KEY: &str = "underpin.ahead.ms";
 const RECREATED_KEY: &str = "underpin.recreated";
@@ -418,27 +418,17 @@ impl Catalog {
     }
 
     /// Makes a topic's logs match its row. If the row changes meanwhile, it starts again.
-    ///
-    /// Logs ignore versions while the cluster has nodes of an earlier release, and they apply a
-    /// shorter retention at once. So a node that was held up reads the row again before it sends any
-    /// settings.
     pub(crate) async fn provision(&self, name: &str) -> Result<Arc<Topic>> {
         loop {
-            let read_at = self.db.now();
             let row = self.db.get(&TOPICS, name_key(name)).await?;
             let row = row.ok_or_else(|| Error::NoSuchTopic(name.into()))?;
             let topic = Topic { pending: false, ..Topic::decode(row.value)? };
-            // A cluster with older nodes refuses a number. The topic then works, and stays pending.
-            let replicated = self.db.set_log_replicas(topic.id, topic.config.replicas()).await;
+            self.db.set_log_replicas(topic.id, topic.config.replicas()).await?;
             self.db.create_logs(topic.id, topic.partitions).await?;
-            let configure = |partition| self.configure(&topic, partition, read_at);
+            let configure = |partition| self.configure(&topic, partition);
             let configured = stream::iter(0..topic.partitions).map(configure).buffered(FAN_OUT);
-            match configured.try_collect::<Vec<bool>>().await {
-                Ok(done) if done.contains(&false) => continue,
-                Ok(_) => {
-                    replicated?;
-                    self.replace_unchanged(row.version, &topic).await?;
-                }
+            match configured.try_collect().await {
+                Ok(()) => self.replace_unchanged(row.version, &topic).await?,
                 // If the row is unchanged, a restore has taken it back to a lower version.
                 Err(Error::Rejected(Rejection::Superseded { version })) => {
                     self.replace_unchanged(row.version, &topic.following(version)).await?;
@@ -463,24 +453,11 @@ impl Catalog {
         }
     }
 
-    /// Sends a log the settings of a topic that was read at some time. Returns `false` instead if
-    /// the topic turns out to have changed.
-    async fn configure(
-        &self,
-        topic: &Topic,
-        partition: u32,
-        mut read_at: Duration,
-    ) -> Result<bool> {
-        while self.db.now() >= read_at + CACHE_LASTS {
-            read_at = self.db.now();
-            let current = self.get(&topic.name).await?;
-            if (current.id, current.log_config()) != (topic.id, topic.log_config()) {
-                return Ok(false);
-            }
-        }
+    /// Sends a log a topic's settings. It refuses them if it has a later version.
+    async fn configure(&self, topic: &Topic, partition: u32) -> Result<()> {
         let log = self.db.log(topic.log(partition)?);
         log.configure_at(topic.config_version, topic.log_config()).await?;
-        Ok(true)
+        Ok(())
     }
 
     fn remember(&self, name: &str, changed: Option<Bytes>, topic: Option<Arc<Topic>>) {

@@ -19,7 +19,7 @@ pub const RESERVED: Duration = Duration::from_secs(3_600);
 /// The most topics in one request of a restore.
 pub const IDS_MAX: usize = 10_000;
 /// Requests that were under way have ended or timed out after this time.
-const REQUESTS_END: Duration = Tombstone::CHECK_LASTS.saturating_add(Duration::from_secs(2));
+const REQUESTS_END: Duration = Duration::from_secs(12);
 
 /// Purges the topics that were deleted long enough ago.
 pub async fn settled(topics: &Topics) -> Result<()> {

@@ -9,7 +9,7 @@ use crate::compaction::{self, CHECKPOINTS};
 use crate::groups::{GROUPS, Group, STAGED, log_in_key};
 use crate::{held, purge, queue};
 use kit::cli::Session;
-use kit::cli::report::{Exit, Failed, say};
+use kit::cli::report::{Failed, say};
 use kit::restore::{Choice, Conflicts, Difference, Leftovers, Mixed, Role, Rule, UNFINISHED};
 use serde_json::json;
 
@@ -67,11 +67,6 @@ fn request_purge(session: &dyn Session, ids: &[u128]) -> Result<(), Failed> {
     for some in ids.chunks(purge::IDS_MAX) {
         let body = json!({"ids": Vec::from_iter(some.iter().map(|id| format!("{id:032x}")))});
         let answer = session.json("POST", "/v1/topic-purges", Some(&body), purge::RESERVED);
-        if answer.as_ref().is_ok_and(|answer| answer.status == 404) {
-            let what = "the node is too old to purge them, and could lose their messages";
-            let help = "upgrade the cluster, or restore just their records with --only topic:NAME";
-            return Err(Failed::new(Exit::Conflict, what).help(help));
-        }
         let note = |failed: Failed| failed.line("note", "the restore can be repeated");
         answer.and_then(|answer| answer.json()).map_err(note)?;
     }

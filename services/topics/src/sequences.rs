@@ -33,8 +33,6 @@ const UNKNOWN: Rejection = Rejection::OutOfSequence { expected: 0 };
 struct Beginning {
     epoch: u16,
     sequence: u32,
-    /// None of the batches that count from here lies before this offset.
-    offset: u64,
 }
 
 /// The rows that this node has read, by key. `None` says that the log knows the producer's own id.
@@ -57,7 +55,7 @@ pub(crate) async fn append(
     let first = match find(topics, &key).await? {
         Some(first) => first,
         None => match partition.send(&append).await {
-            Err(Error::Rejected(UNKNOWN)) => begin(topics, &key, by, 0).await?,
+            Err(Error::Rejected(UNKNOWN)) => begin(topics, &key, by).await?,
             result => return result.inspect(|_| topics.0.beginnings.insert(&key, None)),
         },
     };
@@ -74,15 +72,9 @@ async fn append_transactional(
 ) -> Result<Appended> {
     let first = match find(topics, key).await? {
         Some(first) => first,
-        None => begin(topics, key, by, partition.bounds().await?.end).await?,
+        None => begin(topics, key, by).await?,
     };
-    let shifted = first.shift(by);
-    let appended = partition.send(&Append { producer: Some(shifted), ..append }).await?;
-    // A node of an earlier version writes no row. The log has taken this for a repeat of its batch.
-    if shifted.sequence != by.sequence && appended.offset < first.offset {
-        return Err(Error::Rejected(UNKNOWN));
-    }
-    Ok(appended)
+    partition.send(&Append { producer: Some(first.shift(by)), ..append }).await
 }
 
 async fn find(topics: &Topics, key: &[u8]) -> Result<Option<Beginning>> {
@@ -95,8 +87,8 @@ async fn find(topics: &Topics, key: &[u8]) -> Result<Option<Beginning>> {
 }
 
 /// Where a producer has begun, which is with this batch if it has no row yet.
-async fn begin(topics: &Topics, key: &[u8], by: Producer, offset: u64) -> Result<Beginning> {
-    let new = Beginning { epoch: by.epoch, sequence: by.sequence, offset };
+async fn begin(topics: &Topics, key: &[u8], by: Producer) -> Result<Beginning> {
+    let new = Beginning { epoch: by.epoch, sequence: by.sequence };
     let store = |txn: Transaction| async move {
         if let Some(row) = txn.get(&TOPICS, key.to_vec()).await? {
             return Beginning::decode(row);
@@ -120,13 +112,14 @@ impl Beginning {
         encode_row(|row| {
             row.u32(self.epoch.into());
             row.u32(self.sequence);
-            row.u64(self.offset);
+            row.u64(0); // The format has an offset here, which is not used.
         })
     }
 
     fn decode(row: Bytes) -> Result<Beginning> {
         decode_row("a producer's first sequence number", row, |row| {
-            Ok(Beginning { epoch: row.u32()? as u16, sequence: row.u32()?, offset: row.u64()? })
+            let (epoch, sequence, _offset) = (row.u32()? as u16, row.u32()?, row.u64()?);
+            Ok(Beginning { epoch, sequence })
         })
     }
 }
@@ -142,28 +135,5 @@ impl Beginnings {
             all.clear();
         }
         all.insert(key.to_vec(), first);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Topic;
-    use crate::records::{self, Batch, Compression};
-    use crate::tests::{partition, record};
-    use std::sync::Arc;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_batch_is_not_taken_for_one_that_an_earlier_version_has_appended() {
-        let (topics, earlier) = partition(&[]).await;
-        let topic = Arc::new(Topic { is_recreated: true, ..Topic::clone(earlier.topic()) });
-        let from = |epoch, sequence| {
-            let by = records::Producer { id: 5, epoch, sequence };
-            Batch::encode(&[record("k", "v", 0)], Compression::None).produced_by(by, true)
-        };
-        earlier.append(from(0, 0), Some(1)).await.unwrap();
-        let current = topics.partition(&topic, 0).unwrap();
-        assert_eq!(current.append(from(0, 1), Some(1)).await, Err(Error::Rejected(UNKNOWN)));
-        assert_eq!(current.append(from(1, 0), Some(1)).await.unwrap().offset, 1);
     }
 }

@@ -119,8 +119,7 @@ impl Database {
     ///
     /// Use it for a set that may be created again. Begin with the default generation, go on with each
     /// that is returned, and check before every call that the set is still unwanted. However late a
-    /// request arrives, it then spares the logs that were created after its check. While some nodes
-    /// run a version without this request, `seen` is ignored.
+    /// request arrives, it then spares the logs that were created after its check.
     pub fn compare_and_delete_logs(
         &self,
         set: u128,

@@ -179,8 +179,8 @@ impl Producing<'_> {
             false => None,
         };
         let appended = match partition.append(batch, transaction).await {
-            // The producer has begun at a node of an earlier version, or before a restore. With this
-            // answer it aborts, and counts from 0 again.
+            // The producer has begun before a restore. With this answer it aborts, and counts from 0
+            // again.
             Err(topics::Error::Rejected(Rejection::OutOfSequence { expected: 0 }))
                 if transaction.is_some() && partition.topic().is_recreated =>
             {

@@ -28,7 +28,7 @@ impl Target {
     pub fn call(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value, Failed> {
         self.find(method, path, body)?.ok_or_else(|| {
             Failed::new(Exit::No, format!("this cluster has nothing at {path}"))
-                .help("it was deleted during the import, or a node has not been upgraded")
+                .help("it was deleted during the import")
         })
     }
 }

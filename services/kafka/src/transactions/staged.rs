@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use topics::{Groups, Offset, Offsets};
 
 message! {
-    /// A row. Earlier versions write and read only its first field, and keep no order.
+    /// A row. One that an earlier version has stored has only the first field, and no order.
     Staged { offsets: Vec<StagedOffset>, leader_epochs: Vec<i32> }
     StagedOffset { topic: u128, index: i32, offset: i64, metadata: String }
 }

@@ -1,7 +1,7 @@
 //! Which records belong to a backup's snapshot.
 //!
 //! The snapshot says where each log ends. The other bounds are read just before and just after it,
-//! and so is the end while the cluster has nodes of an earlier version.
+//! and so is the end of a log that is too new for the snapshot to know.
 //!
 //! ```text
 //!          decided before the snapshot       the tail
@@ -15,14 +15,14 @@
 //! lie before the snapshot's end, and is otherwise left out. So are those of the tail with a message
 //! of a SQL transaction that the snapshot lacks.
 
-use super::{Page, deleted, list, path, send};
+use super::{Page, deleted, path, send};
 use crate::catalog::TOPICS;
 use crate::commits::{self, Cursor, STAMPS};
 use crate::{Round, Topic, held};
 use handle::db::log::{Bounds, LogId};
 use kit::backup::{Producer, Snapshot};
 use kit::cli::Session;
-use kit::cli::report::{Exit, Failed, say};
+use kit::cli::report::{Exit, Failed};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -38,8 +38,6 @@ const LAST_EPOCH: i64 = i16::MAX as i64 - 1;
 #[derive(Default)]
 pub struct AllBounds {
     by_log: BTreeMap<LogId, Bounds>,
-    /// Whether a node of an earlier version has answered, which names no producers.
-    is_outdated: bool,
 }
 
 /// The topics of a snapshot.
@@ -51,7 +49,6 @@ pub struct Cut {
     pub queued: BTreeMap<LogId, Cursor>,
     held: held::Snapshot,
     producers: BTreeMap<u64, Producer>,
-    is_outdated: bool,
 }
 
 /// One partition of a snapshot.
@@ -88,22 +85,13 @@ struct Origin {
 impl AllBounds {
     pub fn read(session: &dyn Session) -> Result<AllBounds, Failed> {
         let mut all = AllBounds::default();
-        if let Some(answer) = send(session, "GET", "/v1/partition-bounds", None)? {
-            items(&answer["partitions"]).for_each(|it| all.add(&it["id"], it));
-            return Ok(all);
-        }
-        all.is_outdated = true;
-        for listed in list(session)? {
-            let name = kit::cli::escape(listed["name"].as_str().unwrap_or_default());
-            let topic = send(session, "GET", &format!("/v1/topics/{name}"), None)?;
-            let topic = topic.unwrap_or_default();
-            items(&topic["logs"]).for_each(|it| all.add(&topic["id"], it));
-        }
+        let answer = send(session, "GET", "/v1/partition-bounds", None)?.unwrap_or_default();
+        items(&answer["partitions"]).for_each(|facts| all.add(facts));
         Ok(all)
     }
 
-    fn add(&mut self, id: &Value, facts: &Value) {
-        let set = id.as_str().and_then(|id| u128::from_str_radix(id, 16).ok());
+    fn add(&mut self, facts: &Value) {
+        let set = facts["id"].as_str().and_then(|id| u128::from_str_radix(id, 16).ok());
         let [partition, start, stable, end, bytes] =
             ["partition", "start", "stable", "end", "bytes"]
                 .map(|name| facts[name].as_u64().unwrap_or(0));
@@ -137,12 +125,8 @@ impl Cut {
             queued: commits::queued(snapshot)?,
             held: held::Snapshot::read(snapshot, &topics)?,
             producers: snapshot.producers()?.into_iter().map(with_id).collect(),
-            is_outdated: before.is_outdated || after.is_outdated,
             ..Cut::default()
         };
-        if cut.is_outdated && !topics.is_empty() {
-            say("warning: the node is of an earlier version, so topics may be ahead of the rest");
-        }
         for topic in &topics {
             for log in (0..topic.partitions).map(|partition| LogId { set: topic.id, partition }) {
                 // A topic's row is written before its logs, which may be newer than the snapshot.
@@ -158,7 +142,7 @@ impl Cut {
                     None => return Err(deleted(&topic.name)),
                 };
                 let stable = before.by_log.get(&log).map_or(0, |bounds| bounds.stable);
-                let tail = if cut.is_outdated { bounds.end } else { stable.min(bounds.end) };
+                let tail = stable.min(bounds.end);
                 let committed = cut.find_committed(session, topic, log, tail..bounds.end)?;
                 cut.partitions.insert(log, PartitionCut { bounds, is_exact, tail, committed });
             }
@@ -190,7 +174,7 @@ impl Cut {
         while offset < tail.end || open.keys().any(|id| self.is_committing(*id, log)) {
             let found = Page::read(session, &topic.name, log.partition, offset, true)?;
             let (page, answer) = found.ok_or_else(|| deleted(&topic.name))?;
-            for origin in self.origins(&answer)? {
+            for origin in origins(&answer) {
                 if origin.is_transactional && tail.contains(&origin.offset) {
                     open.entry(origin.producer).or_default().push(origin);
                 }
@@ -227,10 +211,10 @@ impl Cut {
     }
 
     /// Judges the answer with a page. `is_tail` says that it has the batches of all transactions.
-    pub fn left_out(&self, log: LogId, answer: &Value, is_tail: bool) -> Result<LeftOut, Failed> {
+    pub fn left_out(&self, log: LogId, answer: &Value, is_tail: bool) -> LeftOut {
         let (partition, mut left_out) = (&self.partitions[&log], LeftOut::default());
         let mut undecided = BTreeSet::new();
-        for Origin { offset, producer, sequence, is_transactional, .. } in self.origins(answer)? {
+        for Origin { offset, producer, sequence, is_transactional, .. } in origins(answer) {
             let round = Round { producer, sequence };
             if partition.is_exact && offset < partition.bounds.end && self.is_under_way(log, round)
             {
@@ -260,7 +244,7 @@ impl Cut {
         }
         left_out.first_undecided = undecided.first().copied();
         left_out.offsets.extend(undecided);
-        Ok(left_out)
+        left_out
     }
 
     /// Whether the snapshot has a sender that would resume with this batch.
@@ -272,21 +256,16 @@ impl Cut {
             _ => self.held.is_releasing(log, batch),
         }
     }
+}
 
-    fn origins(&self, answer: &Value) -> Result<Vec<Origin>, Failed> {
-        if !self.is_outdated && answer["producers"].is_null() {
-            let what = "a node of an earlier version has taken over while records were saved";
-            return Err(Failed::new(Exit::Unavailable, what).help("start again"));
-        }
-        let origin = |batch: &Value| {
-            let [offset, producer, epoch, sequence] =
-                [0, 1, 2, 3].map(|at| batch[at].as_i64().unwrap_or(0));
-            let (offset, producer) = (offset.cast_unsigned(), producer.cast_unsigned());
-            let (sequence, is_transactional) = (sequence as u32, batch[4] == true);
-            Origin { offset, producer, epoch, sequence, is_transactional }
-        };
-        Ok(items(&answer["producers"]).map(origin).collect())
-    }
+fn origins(answer: &Value) -> impl Iterator<Item = Origin> {
+    items(&answer["producers"]).map(|batch| {
+        let [offset, producer, epoch, sequence] =
+            [0, 1, 2, 3].map(|at| batch[at].as_i64().unwrap_or(0));
+        let (offset, producer) = (offset.cast_unsigned(), producer.cast_unsigned());
+        let (sequence, is_transactional) = (sequence as u32, batch[4] == true);
+        Origin { offset, producer, epoch, sequence, is_transactional }
+    })
 }
 
 /// Bounds without what was appended from `end` on.

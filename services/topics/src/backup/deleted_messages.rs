@@ -9,12 +9,12 @@
 
 use super::cut::{Cut, items};
 use super::export::read;
-use super::{Page, list, malformed, send, sql_messages_path};
+use super::{Page, malformed, send, sql_messages_path};
 use crate::Topic;
 use crate::commits::{Deleted, STAMPS};
 use handle::db::log::LogId;
 use kit::cli::Session;
-use kit::cli::report::{Exit, Failed};
+use kit::cli::report::Failed;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -58,14 +58,7 @@ pub fn find(
 pub fn restore(session: &dyn Session, page: &Page, deleted: &Deleted) -> Result<(), Failed> {
     let body = json!({"id": page.id, "deleted": serde_json::to_value(deleted).map_err(malformed)?});
     let target = sql_messages_path(&page.topic, page.partition);
-    let is_restored = |it: &Value| it["id"] == page.id && it["name"] == page.topic;
-    if send(session, "POST", &target, Some(&body))?.is_none()
-        && list(session)?.iter().any(is_restored)
-    {
-        let what = "the node is too old for this backup, and would deliver messages of SQL again";
-        return Err(Failed::new(Exit::No, what).help("upgrade the cluster"));
-    }
-    Ok(())
+    send(session, "POST", &target, Some(&body)).map(drop)
 }
 
 /// Reads on to the partition's next stamp and returns its sequence number, or to its present end.

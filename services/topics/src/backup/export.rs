@@ -180,7 +180,7 @@ impl Export {
             }
             // A page with uncommitted batches ends with the cut, even if more is read afterwards.
             page.split_off(if is_tail { partition.bounds.end } else { tail });
-            let mut left_out = self.cut.left_out(log, &answer, is_tail)?;
+            let mut left_out = self.cut.left_out(log, &answer, is_tail);
             left_out.offsets.split_off(&page.next);
             left_out.rounds.split_off(&page.next);
             rounds.extend(left_out.rounds.values().copied());

@@ -128,7 +128,7 @@ impl Reader for Extraction {
             let what = format!("the restored topic cannot get its name: {}", failed.what);
             return Err(Failed { what, ..failed }
                 .line("note", format!("its records are in the topic {name}"))
-                .help("a repeated restore continues from there; all nodes need this version"));
+                .help("a repeated restore continues from there"));
         }
         let size = kit::cli::units::size(self.bytes);
         Ok(format!("restored the topic {} with {size} of records", request.new_name))

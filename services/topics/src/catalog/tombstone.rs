@@ -9,7 +9,6 @@ use base::codec::Reader;
 use bytes::Bytes;
 use handle::db::log::Generation;
 use handle::db::{self, Bucket, Database, Range, Transaction};
-use std::time::Duration;
 
 /// How many rows one transaction deletes.
 const PAGE_ROWS: usize = 500;
@@ -23,10 +22,6 @@ pub(crate) struct Tombstone {
 }
 
 impl Tombstone {
-    /// For how long after its check a purge may try to delete logs. Beside nodes of an earlier
-    /// version, only this keeps a late request from a restored topic.
-    pub const CHECK_LASTS: Duration = Duration::from_secs(10);
-
     /// Writes one with this time.
     pub fn write(db: &Database, txn: &Transaction, topic: u128, time_ms: u64) -> Tombstone {
         let row = encode_row(|row| row.u64(time_ms));
@@ -95,10 +90,8 @@ impl Tombstone {
     async fn delete_logs(&self) -> Result<()> {
         let mut seen = Generation::default();
         loop {
-            let deadline = self.db.now() + Self::CHECK_LASTS;
             self.commit(&|_| Ok(())).await?;
-            let Some(time_left) = deadline.checked_sub(self.db.now()) else { continue };
-            match self.db.with_timeout(time_left).compare_and_delete_logs(self.topic, seen).await? {
+            match self.db.compare_and_delete_logs(self.topic, seen).await? {
                 Some(later) => seen = later,
                 None => return Ok(()),
             }

@@ -1,8 +1,8 @@
 //! What the snapshot of a backup says about releases.
 //!
 //! A backup keeps the batch of a release that is under way in its snapshot, as a
-//! [round](crate::rounds). While nodes of an earlier version cannot tell the ends of the logs, it may
-//! also meet later releases. A restored cluster would repeat those, so they are left out.
+//! [round](crate::rounds). In a log that is too new for the snapshot to know its end, it may also
+//! meet later releases. A restored cluster would repeat those, so they are left out.
 
 use super::State;
 use super::release::Release;

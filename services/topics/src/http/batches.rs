@@ -276,14 +276,7 @@ async fn append_consecutive(
     let mut placed = 0;
     for (at, answer) in appends.collect::<Vec<_>>().await.into_iter().enumerate() {
         match answer {
-            Ok(it) if it.offset == run[at].offset => placed += usize::from(placed == at),
-            // Only a cluster with nodes of an earlier version appends it elsewhere.
-            Ok(_) => {
-                let name = &to.topic().name;
-                return Err(invalid(format!(
-                    "a producer writes to {name:?}; stop it and restore into a new cluster"
-                )));
-            }
+            Ok(_) => placed += usize::from(placed == at),
             Err(LogError::Rejected(Rejection::OutOfRange(_))) => {}
             Err(error) => return Err(error.into()),
         }

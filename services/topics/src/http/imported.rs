@@ -154,9 +154,7 @@ async fn append(
     let (body, count) = (batch.bytes().clone(), batch.offset_count() as u32);
     let append = Append { body, count, time: Some(time_ms), producer: None };
     match partition.log().append_at(offset, append).await {
-        Ok(placed) if placed.offset == offset => Ok(true),
-        // Only a cluster with nodes of an earlier version appends it elsewhere.
-        Ok(_) => Err(invalid("another client writes to the topic; delete it, and import it again")),
+        Ok(_) => Ok(true),
         Err(LogError::Rejected(Rejection::OutOfRange(_))) => Ok(false),
         Err(error) => Err(error.into()),
     }
