@@ -17,7 +17,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// Passes a request to [`Store::serve`](crate::Store::serve) on another node.
     fn call(&self, node: u64, request: Bytes, timeout: Duration) -> Later<Result<Bytes, String>>;
     /// Passes a request to [`Store::serve_unchecked`](crate::Store::serve_unchecked) on another
-    /// node. The answer may arrive damaged. The call fails if that node is of an earlier version.
+    /// node. The answer may arrive damaged.
     fn call_unchecked(
         &self,
         node: u64,

@@ -234,9 +234,8 @@ fn encode_status(out: &mut Writer, status: &NodeStatus) {
 }
 
 fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
-    let free_bytes = from.u64()?;
     Ok(NodeStatus {
-        free_bytes,
+        free_bytes: from.u64()?,
         disk_bytes: from.u64()?,
         volume_bytes: from.u64()?,
         live_bytes: from.u64()?,
@@ -247,9 +246,8 @@ fn decode_status(from: &mut Reader) -> Result<NodeStatus, DecodeError> {
             let (checking, degraded) = (from.bool()?, from.u64()?);
             Ok(Health { checking, degraded, unavailable: from.u64()?, draining: from.u64()? })
         })?,
-        // Earlier versions neither send nor read these.
-        is_rebalancing: from.left() > 0 && from.bool()?,
-        has_room_for_rows: if from.left() > 0 { from.bool()? } else { free_bytes > 0 },
+        is_rebalancing: from.bool()?,
+        has_room_for_rows: from.bool()?,
     })
 }
 

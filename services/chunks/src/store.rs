@@ -254,7 +254,7 @@ impl Store {
         self.0.moved.load(SeqCst)
     }
 
-    /// A node's disks, unless it does not answer or is of an earlier version.
+    /// A node's disks, unless it does not answer.
     pub async fn disks_of(&self, node: u64) -> Option<Vec<DiskStatus>> {
         match self.call(node, Request::Disks).await {
             Response::Disks(disks) => Some(disks),

@@ -187,7 +187,6 @@ struct MemoryNode {
 /// What happens to the calls for a node's fragments, and how many it has had of each kind.
 #[derive(Default)]
 struct Reads {
-    refuses_unchecked: bool,
     damaged_offset: Option<usize>,
     unchecked: u64,
     verified: u64,
@@ -261,11 +260,6 @@ impl MemoryCluster {
         locked(&locked(&self.nodes)[&node].reads).damaged_offset = offset;
     }
 
-    /// Makes a node refuse unchecked calls, as those of earlier versions do.
-    pub fn refuse_unchecked_calls(&self, node: u64) {
-        locked(&locked(&self.nodes)[&node].reads).refuses_unchecked = true;
-    }
-
     /// How often others have asked a node for an unverified fragment, and for a verified one.
     pub fn fragment_calls(&self, node: u64) -> (u64, u64) {
         let nodes = locked(&self.nodes);
@@ -334,9 +328,6 @@ impl Cluster for (MemoryCluster, u64) {
         _: Duration,
     ) -> Later<Result<Bytes, String>> {
         self.0.visit(node, |store, reads| async move {
-            if locked(&reads).refuses_unchecked {
-                return Err("the node takes no unchecked calls".into());
-            }
             let mut answer = Vec::from(store.serve_unchecked(request).await);
             let mut reads = locked(&reads);
             reads.unchecked += 1;

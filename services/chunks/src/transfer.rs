@@ -11,8 +11,7 @@
 //! A wrong checksum does not tell the reader where the damage happened, so it accuses nobody. It
 //! sends a [`Request::Get`], for which the owner verifies the record itself. If the disk is at
 //! fault, the owner sets the record aside for repair, and otherwise it sends the fragment again.
-//! Every other failure takes the same way. That includes nodes of earlier versions, which take no
-//! [unchecked calls](crate::Cluster::call_unchecked).
+//! Every other failure takes the same way.
 
 use crate::blob::{Fragment, FragmentId};
 use crate::message::{Request, Response};

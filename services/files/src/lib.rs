@@ -92,8 +92,6 @@ fn start(context: &Context) -> Result<Started, String> {
     pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);
-    // Nodes of 0.2 store locks and ACLs only once every node has answered with this format of rows.
-    context.peers().named("files-format").serve(|_, _| async { bytes::Bytes::from_static(&[2]) });
     let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
     Ok(Started {
         http: routes::routes(front.clone()),

@@ -1,4 +1,4 @@
-//! Fragments that are damaged on a disk or on their way to a reader, and nodes of earlier versions.
+//! Fragments that are damaged on a disk or on their way to a reader.
 
 use super::{bytes, get, health, options, put, settle, world};
 use crate::testing::MemoryCluster;
@@ -101,18 +101,6 @@ fn damage_on_disk_is_found_behind_damage_in_transit() {
     with_blob(1_000, async |it| {
         it.damage_on_disk(HEADER + 1);
         it.cluster.damage_in_transit(it.owner, Some(HEADER + 2));
-        it.download().await;
-        it.assert_repaired().await;
-    });
-}
-
-#[test]
-fn a_owner_of_an_earlier_version_verifies_and_sends_its_fragments() {
-    with_blob(1_000, async |it| {
-        it.cluster.refuse_unchecked_calls(it.owner);
-        it.download().await;
-        assert_eq!(it.cluster.fragment_calls(it.owner), (0, 1));
-        it.damage_on_disk(HEADER);
         it.download().await;
         it.assert_repaired().await;
     });

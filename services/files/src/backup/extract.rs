@@ -227,17 +227,13 @@ impl Extraction {
     fn is_there(&self, path: &str, found: &HeaderMap, object: &Object) -> Result<bool, Failed> {
         let value = |name: &str| found.get(name).map_or(&[][..], |value| value.as_bytes());
         let (saved, etag) = (&object.attributes, String::from_utf8_lossy(value("etag")));
-        // The route replaces three headers, and that of an earlier version does not show them.
-        let shows_all = found.contains_key(format!("{STORED_PREFIX}content-type"));
         let has_header = |name: &&str| {
             let default = if *name == "content-type" { "binary/octet-stream" } else { "" };
             let saved = saved.headers.iter().find(|it| it.0 == *name).map_or(default, |it| &it.1);
             match *name {
-                "cache-control" | "content-disposition" | "content-type" if shows_all => {
-                    value(&format!("{STORED_PREFIX}{name}")) == saved.as_bytes()
-                }
+                // The route replaces these.
                 "cache-control" | "content-disposition" | "content-type" => {
-                    !self.request.overwrites
+                    value(&format!("{STORED_PREFIX}{name}")) == saved.as_bytes()
                 }
                 _ => value(name) == saved.as_bytes(),
             }

@@ -2,7 +2,7 @@
 //!
 //! A row with a lock, an ACL, notifications, the checksums of parts or the token of a rename has
 //! the second format: the first one, followed by an *extension* in JSON. All other rows keep the
-//! first format, which earlier versions read.
+//! first format.
 
 use super::acl::{Acl, PublicBlock};
 use super::events::Subscription;
@@ -18,8 +18,7 @@ use std::fmt;
 
 const FORMAT: u8 = 1;
 const EXTENDED_FORMAT: u8 = 2;
-/// A bucket's quota is stored as a tag with this key, which no client can set, so that earlier
-/// versions can read the row.
+/// A bucket's quota is stored as a tag with this key, which no client can set.
 const QUOTA_TAG: &str = "";
 
 type Decoded<T> = Result<T, DecodeError>;
@@ -56,7 +55,6 @@ pub struct BucketOptions {
     /// Once it is set, it stays, and versioning stays enabled.
     pub lock: Option<BucketLock>,
     pub subscriptions: Vec<Subscription>,
-    // The release before 0.3.0 refuses a row with any of the following.
     /// The [users](crate::rules::grantees) to whom the policy grants something.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub grantees: BTreeMap<String, u64>,

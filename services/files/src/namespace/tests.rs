@@ -296,7 +296,7 @@ async fn a_recount_finds_what_a_writer_without_the_quota_has_stored() {
 }
 
 #[test]
-fn a_quota_is_stored_in_the_format_of_earlier_versions() {
+fn a_quota_is_stored_as_a_tag() {
     use rows::Row;
     let tag = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     let bucket = Bucket { tags: vec![tag("a", "b")], quota: Some(7), ..Bucket::default() };
@@ -368,7 +368,6 @@ async fn a_writer_that_has_not_seen_versioning_enabled_replaces_no_locked_versio
     assert_eq!(namespace.find(source).await.unwrap().unwrap().etag, "locked");
 }
 
-/// Earlier versions read only the format 1, so they can neither miss a lock nor lose other rows.
 #[test]
 fn only_a_row_with_an_extension_has_the_second_format() {
     use rows::Row;

@@ -8,7 +8,7 @@
 use super::policy::{Policy, names_of};
 use crate::error::Result;
 use crate::namespace::{Bucket, Namespace};
-use kit::{ClusterVersion, Context};
+use kit::Context;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ const DELETED: &str = "deleted user ";
 
 /// The users that a policy's grants belong to now.
 pub fn current(context: &Context, policy: &Policy) -> BTreeMap<String, u64> {
-    let users = policy.grantees().filter(|_| context.cluster_version() >= ClusterVersion::V0_3);
-    users.filter_map(|it| Some((it.to_owned(), context.users().creation(it.as_bytes())?))).collect()
+    let bind = |name: &str| Some((name.to_owned(), context.users().creation(name.as_bytes())?));
+    policy.grantees().filter_map(bind).collect()
 }
 
 /// Binds the names in a bucket's policy that have a user and are not bound yet.

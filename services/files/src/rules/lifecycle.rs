@@ -80,20 +80,13 @@ pub fn check_new(rule: &LifecycleRule) -> Result<()> {
 
 /// Stores a rule that keeps some versions and names no days with 0 days. Earlier versions stored
 /// such a part beside other actions and ignored it, and it must not begin to delete by an upgrade.
-/// They refuse 0 days, so that has to wait until the upgrade is finalized.
-pub fn as_stored(rule: &mut LifecycleRule, is_finalized: bool) -> Result<()> {
-    let has_other_action =
-        rule.expiration.is_some() || rule.abort_incomplete_multipart_upload.is_some();
+pub fn as_stored(rule: &mut LifecycleRule) {
     if let Some(noncurrent) = &mut rule.noncurrent_version_expiration
         && noncurrent.newer_noncurrent_versions > Some(0)
         && noncurrent.noncurrent_days.is_none_or(|days| days == 0)
     {
-        let why = "NewerNoncurrentVersions needs NoncurrentDays until the cluster's upgrade is finalized.";
-        let was_ignored = has_other_action && noncurrent.noncurrent_days.is_none();
-        ensure(is_finalized || was_ignored, Code::InvalidRequest, why)?;
-        noncurrent.noncurrent_days = is_finalized.then_some(0);
+        noncurrent.noncurrent_days = Some(0);
     }
-    Ok(())
 }
 
 /// Undoes [`as_stored`].

@@ -101,7 +101,7 @@ pub fn storage_class_of(headers: &HeaderMap) -> Result<Option<&str>> {
 }
 
 impl Attributes {
-    /// It is stored among the headers, where earlier versions keep and return it too.
+    /// It is stored among the headers.
     pub fn storage_class(&self) -> String {
         let stored = self.headers.iter().find(|(name, _)| name == STORAGE_CLASS);
         stored.map_or("STANDARD", |(_, class)| class).to_owned()

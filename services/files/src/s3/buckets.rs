@@ -237,7 +237,7 @@ pub async fn put_bucket_lifecycle_configuration(
 ) -> Answer<PutBucketLifecycleConfigurationOutput> {
     let bucket = manage(api, &who(&request), "s3:PutLifecycleConfiguration").await?;
     let varies = match request.input.transition_default_minimum_object_size {
-        Some(size) if size == minimum_size(true) => api.is_finalized(),
+        Some(size) if size == minimum_size(true) => true,
         Some(size) if size != minimum_size(false) => {
             let why = "The minimum size is all_storage_classes_128K or varies_by_storage_class.";
             return Err(Error::new(Code::InvalidArgument, why));
@@ -247,7 +247,7 @@ pub async fn put_bucket_lifecycle_configuration(
     let mut configuration = request.input.lifecycle_configuration.unwrap_or_default();
     for rule in &mut configuration.rules {
         lifecycle::check_new(rule)?;
-        lifecycle::as_stored(rule, api.is_finalized())?;
+        lifecycle::as_stored(rule);
     }
     let xml = to_xml(&configuration)?;
     lifecycle::parse(configuration)?;

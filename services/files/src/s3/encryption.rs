@@ -63,7 +63,7 @@ pub async fn put_bucket_encryption(
     let has_key =
         default.is_some_and(|it| it.kms_master_key_id.as_ref().is_some_and(|id| !id.is_empty()));
     ensure(!has_key, Code::InvalidArgument, "AES256 takes no KMSMasterKeyID.")?;
-    let is_set = rules[0].bucket_key_enabled == Some(true) && api.is_finalized();
+    let is_set = rules[0].bucket_key_enabled == Some(true);
     api.namespace.change_bucket(&bucket.name, &|it| it.options.has_bucket_key = is_set).await?;
     answer(Default::default())
 }

@@ -65,13 +65,6 @@ pub struct Api {
     pub metrics: Metrics,
 }
 
-impl Api {
-    /// Whether rows may have what the release before 0.3.0 cannot read.
-    pub fn is_finalized(&self) -> bool {
-        self.context.cluster_version() >= kit::ClusterVersion::V0_3
-    }
-}
-
 /// The library's view of the [`Api`].
 #[derive(Clone)]
 struct Operations(Arc<Api>);

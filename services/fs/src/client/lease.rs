@@ -34,8 +34,6 @@ pub enum Outcome {
     Busy(Mode),
     /// The holder no longer has its lease.
     Lost,
-    /// The node is of a version without leases.
-    Unsupported,
 }
 
 impl Client {
@@ -55,9 +53,6 @@ impl Client {
         let failed = |it: Failed| Error::new(it.exit, "", format!("{url}: {}", it.what));
         let answer = self.session.json("POST", &target, Some(&body), Duration::ZERO);
         let answer = answer.map_err(failed)?;
-        if matches!(answer.status, 404 | 405) {
-            return Ok(Outcome::Unsupported);
-        }
         let outcome = serde_json::from_value(answer.json().map_err(failed)?);
         outcome.map_err(|why| failed(Failed::new(Exit::No, format!("unknown answer: {why}"))))
     }

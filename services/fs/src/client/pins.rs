@@ -28,23 +28,9 @@ impl Client {
     pub(crate) fn modes(&self, folder: &Url, names: &[&str]) -> Result<BTreeMap<String, String>> {
         let request = Request { route: Some("modes"), ..Request::new(Method::POST, folder) };
         let request = request.query(format!("prefix={}", escape(&folder.key)));
-        match self.send(&request.body(serde_json::json!(names).to_string())) {
-            Err(error) if matches!(&*error.code, "404" | "405") => self.modes_singly(folder, names),
-            answer => serde_json::from_slice(answer?.body()).map_err(|why| {
-                Error::new(Exit::No, "", format!("{folder}: unknown answer: {why}"))
-            }),
-        }
-    }
-
-    /// The same from a node of an earlier version.
-    fn modes_singly(&self, folder: &Url, names: &[&str]) -> Result<BTreeMap<String, String>> {
-        let mut modes = BTreeMap::new();
-        for &name in names {
-            let object = self.head(&folder.with_key(format!("{}{name}", folder.key)))?;
-            let mode = object.and_then(|mut object| object.metadata.remove("mode"));
-            modes.extend(mode.map(|mode| (name.to_owned(), mode)));
-        }
-        Ok(modes)
+        let answer = self.send(&request.body(serde_json::json!(names).to_string()))?;
+        serde_json::from_slice(answer.body())
+            .map_err(|why| Error::new(Exit::No, "", format!("{folder}: unknown answer: {why}")))
     }
 }
 

@@ -16,7 +16,7 @@ pub fn status(remote: &dyn Remote, json: bool) -> Done {
     }
     report::list(&format!("{:6}{:>11}{:>11}  disk", "node", "files", "free"))?;
     for node in list(&status["nodes"]) {
-        // A node of an earlier version, or one that is down, lists no disks.
+        // A node that is down lists no disks.
         let disks = node["disks"].as_array().map_or(std::slice::from_ref(node), Vec::as_slice);
         for disk in disks {
             let [live, free] = ["live_bytes", "free_bytes"]

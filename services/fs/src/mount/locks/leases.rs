@@ -6,7 +6,7 @@ use kit::cli::report;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// How often a request is sent. After a failure, the next one goes to another node.
@@ -19,7 +19,6 @@ pub struct Leases {
     ttl: Duration,
     sequence: AtomicU64,
     held: Mutex<BTreeMap<u64, Lease>>,
-    warning: Once,
 }
 
 #[derive(Clone)]
@@ -35,7 +34,7 @@ impl Leases {
     pub fn new(client: Client, ttl: Duration) -> Leases {
         let mount = RandomState::new().hash_one(std::process::id());
         let (sequence, held) = Default::default();
-        Leases { client, mount, ttl, sequence, held, warning: Once::new() }
+        Leases { client, mount, ttl, sequence, held }
     }
 
     /// The object whose name an inode has leased.
@@ -58,14 +57,6 @@ impl Leases {
                 self.held().insert(inode, Lease { url: url.clone(), confirmed, is_lost: false });
             }
             Outcome::Lost if is_held => self.lose(inode, url),
-            // An old node cannot convert what a new one has granted.
-            Outcome::Unsupported if is_held => return Ok(Outcome::Lost),
-            Outcome::Unsupported => self.warning.call_once(|| {
-                report::say(
-                    "warning: the node is too old for locks between mounts, so they hold only \
-                     within this mount; upgrade the cluster",
-                );
-            }),
             Outcome::Busy(_) | Outcome::Lost => {}
         }
         Ok(outcome)

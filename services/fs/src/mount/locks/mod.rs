@@ -30,7 +30,7 @@ pub struct Locks {
 #[derive(Default)]
 struct File {
     ranges: Ranges,
-    /// The mode of its lease. It has none if it was deleted, or if the cluster is too old.
+    /// The mode of its lease. It has none if it was deleted.
     leased: Option<Mode>,
     /// Who has locked it during that lease, with their ancestors.
     processes: Processes,
@@ -129,7 +129,6 @@ impl Locks {
         {
             match tree.remote(|_| self.leases.set(inode, &url, mode)) {
                 Ok(Outcome::Done) => file.leased = lock.mode,
-                Ok(Outcome::Unsupported) => {}
                 Ok(Outcome::Busy(_)) => return Ok(Attempt::Leased),
                 Ok(Outcome::Lost) => return Err(Errno::ENOLCK),
                 Err(error) if error.is_passing() => return Ok(Attempt::Unreachable(error)),
