@@ -54,7 +54,6 @@ def archive(browser):
             failure(browser, location, process)
     refresh_until(browser, "No archiver is running.")
     stale(browser)
-    older_archiver(browser)
 
 
 def failure(browser, location, process):
@@ -85,15 +84,3 @@ def stale(browser):
     own("SET", key, json.dumps(progress | {"current_ms": progress["point_ms"]}))
     refresh_until(browser, "The archive is 3\u00a0days behind.")
     check_widths(browser, "archive stale")
-
-
-def older_archiver(browser):
-    """Such an archiver writes only these two keys. Its predecessor's times then do not count."""
-    [key] = own("KEYS", "last/*")
-    lease = key.replace("last", "lease")
-    own("SET", key, 700)
-    own("SET", lease, "another")
-    refresh_until(browser, "Archiver\nrunning\nNewest point\n700\nPoint made\nunknown")
-    assert count(browser, "main .problem") == 0
-    own("DEL", lease)
-    refresh_until(browser, "Archiver\nnot running\nNewest point\n700\nPoint made\nunknown")

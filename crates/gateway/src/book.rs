@@ -277,9 +277,8 @@ impl Book {
         (!state.over).then_some(state.wanted)
     }
 
-    /// These are the users, as they were after `ticket` was given. A leader of an earlier version
-    /// reports no `incarnations`; a user is then new only if the last reading did not have it.
-    pub fn publish(&self, ticket: u64, mut users: Users, incarnations: Option<Incarnations>) {
+    /// These are the users, as they were after `ticket` was given.
+    pub fn publish(&self, ticket: u64, mut users: Users, incarnations: Incarnations) {
         let mut state = self.state();
         state.assign_incarnations(&mut users, incarnations);
         if *state.users != users || self.generation() == 0 {
@@ -345,10 +344,9 @@ impl Book {
 }
 
 impl State {
-    fn assign_incarnations(&mut self, users: &mut Users, incarnations: Option<Incarnations>) {
+    fn assign_incarnations(&mut self, users: &mut Users, incarnations: Incarnations) {
         for (name, user) in users.iter_mut().filter(|(name, _)| *name != DEFAULT) {
-            let is_same =
-                incarnations.as_ref().is_none_or(|now| now.of(name) == self.incarnations.of(name));
+            let is_same = incarnations.of(name) == self.incarnations.of(name);
             user.incarnation = match self.users.get(name) {
                 Some(known) if is_same => known.incarnation,
                 _ => {
@@ -357,9 +355,7 @@ impl State {
                 }
             };
         }
-        if let Some(incarnations) = incarnations {
-            self.incarnations = incarnations;
-        }
+        self.incarnations = incarnations;
     }
 
     fn set_quotas(&mut self, users: &Users) {
@@ -380,24 +376,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_keeps_its_incarnation_until_it_is_deleted_whichever_version_leads() {
+    fn a_user_keeps_its_incarnation_until_it_is_deleted() {
         let book = Book::new([7; 32]);
-        let incarnation = |users: &str, incarnations: Option<&str>| {
-            let incarnations = incarnations.map(|row| Incarnations::decode(row.as_bytes()));
+        let incarnation = |users: &str, incarnations: &str| {
+            let incarnations = Incarnations::decode(incarnations.as_bytes());
             book.publish(1, state::users::decode(users.as_bytes()), incarnations);
             book.users().values().next().map(|user| user.incarnation)
         };
-        assert_eq!(incarnation("user a on", None), Some(1));
-        assert_eq!(incarnation("user a off", Some("")), Some(1));
-        assert_eq!(
-            incarnation("user a off", Some("1\na 1")),
-            Some(2),
-            "deleted and created unseen"
-        );
-        assert_eq!(incarnation("user a on", None), Some(2));
-        assert_eq!(incarnation("", None), None);
-        assert_eq!(incarnation("user a on", None), Some(3));
-        assert_eq!(incarnation("user a on", Some("1\na 1")), Some(3));
+        assert_eq!(incarnation("user a on", ""), Some(1));
+        assert_eq!(incarnation("user a off", ""), Some(1));
+        assert_eq!(incarnation("user a off", "1\na 1"), Some(2), "deleted and created unseen");
+        assert_eq!(incarnation("user a on", "1\na 1"), Some(2));
+        assert_eq!(incarnation("", "1"), None);
+        assert_eq!(incarnation("user a on", "2\na 2"), Some(3));
     }
 
     #[test]

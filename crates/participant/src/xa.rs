@@ -191,7 +191,7 @@ fn start(db: &mut impl Connection, call: &Call, xid: &str) -> Result<bool> {
         return Err(running());
     }
     match db.run(&format!("XA START {xid}")) {
-        // Earlier versions of this crate take no lock, but their users may list the branches.
+        // A running branch must never count as prepared, so the list confirms it if it may be read.
         Err(error) if error.has_code(&[DUPLICATE_ID]) => match prepared(db) {
             Ok(calls) if !calls.contains(call) => Err(running()),
             Ok(_) | Err(Error::Invalid(_)) => Ok(false),

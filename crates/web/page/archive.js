@@ -4,8 +4,6 @@
 //   last/ID       the number of the newest point, noted just before the point is published
 //   archiver/ID   the last active archiver: { owner, location, every_ms, failure: { what, since_ms } }
 //   progress/ID   its last success: { point, point_ms, current_ms }
-//
-// Older archivers write only the first two.
 
 import * as api from "./api.js";
 import { h, line } from "./dom.js";
@@ -51,7 +49,7 @@ function section({ name, isActive, last, archiver, progress, nowMs }) {
       last !== null && ["Last up to date", ago(progress?.current_ms)],
       archiver && ["Interval", duration(archiver.every_ms)],
     ]),
-    last !== null && !progress && note("No archiver has reported the time of this point, which older versions never do. ",
+    last !== null && !progress && note("No archiver has reported the time of this point. ",
       h("code", {}, "underpin archive list LOCATION"), " shows it."));
 }
 
@@ -69,10 +67,7 @@ async function readOne(id) {
   const [seconds, microseconds] = answers.pop();
   const [last, archiver, progress] = answers.map((text) => JSON.parse(text));
   const isActive = owner !== null;
-  // An older archiver that has taken over leaves its predecessor's keys as they are.
-  const isOutdated = isActive ? owner !== archiver?.owner : last > progress?.point && !archiver?.failure;
-  const reported = isOutdated ? {} : { archiver, progress };
-  return { name: archiver?.location ?? id, isActive, last, ...reported, nowMs: 1000 * seconds + Math.floor(microseconds / 1000) };
+  return { name: archiver?.location ?? id, isActive, last, archiver, progress, nowMs: 1000 * seconds + Math.floor(microseconds / 1000) };
 }
 
 async function inBucket(commands) {

@@ -63,6 +63,6 @@ export const CARDS = [
   { title: "Keys", view: "keys", service: "", rate: "commands_per_s", unit: "commands/s", errors: "failures_per_s" },
 ];
 
-/** The points of one service. A node of an older version has none. */
+/** The points of one service. */
 export const pointsOf = (series, service) =>
-  (service === "" ? series : series.map((point) => ({ at_ms: point.at_ms, ...point.services?.[service] })));
+  (service === "" ? series : series.map((point) => ({ at_ms: point.at_ms, ...point.services[service] })));

@@ -12,7 +12,7 @@ use std::io::{self, Read};
 pub const PLAN_NAME: &str = "plan.json";
 /// The version of the plan and of the files between tasks.
 pub const FORMAT: u32 = 1;
-/// That of a plan with `hadoop_lines`, which an earlier worker must refuse instead of ignoring it.
+/// That of a plan with `hadoop_lines`.
 pub const FORMAT_WITH_HADOOP_LINES: u32 = 2;
 /// What opening an object counts as, so that a task does not get too many small ones.
 const OBJECT_COST_BYTES: u64 = 256 << 10;

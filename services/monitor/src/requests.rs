@@ -95,8 +95,7 @@ async fn kill(
 fn call_to_end(id: &str) -> Option<(u64, Value)> {
     let (node, number) = id.split_once('-')?;
     let call = match number.strip_prefix(CONNECTION) {
-        // No request has the number 0, so a node that does not know `disconnect` ends nothing.
-        Some(connection) => json!({"kill": 0, "disconnect": connection.parse::<u64>().ok()?}),
+        Some(connection) => json!({"disconnect": connection.parse::<u64>().ok()?}),
         None => json!({"kill": number.parse::<u64>().ok()?}),
     };
     Some((node.parse().ok()?, call))

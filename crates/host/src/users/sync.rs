@@ -77,16 +77,14 @@ fn read(book: &Book, cluster: &Cluster, runtime: &Runtime) {
     }
 }
 
-async fn users(cluster: &Cluster, level: Consistency) -> Option<(Users, Option<Incarnations>)> {
+async fn users(cluster: &Cluster, level: Consistency) -> Option<(Users, Incarnations)> {
     let mut batch = Batch::one(Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into()]));
     batch.ops.push((Bucket(0), Op::Command(vec!["UNDERPIN.USERS".into(), "INCARNATIONS".into()])));
     match cluster.call(Call::Kv(batch), level, PATIENCE).await {
         Ok(Reply::Kv(Outcome::Answers(answers))) => match &answers[..] {
             [Answer::Bytes(row), Answer::Bytes(incarnations)] => {
-                Some((state::users::decode(row), Some(Incarnations::decode(incarnations))))
+                Some((state::users::decode(row), Incarnations::decode(incarnations)))
             }
-            // A leader of an earlier version does not know the second command.
-            [Answer::Bytes(row), Answer::Error(_)] => Some((state::users::decode(row), None)),
             _ => None,
         },
         _ => None,

@@ -61,7 +61,7 @@ pub fn serve(role: &Role) {
 }
 
 impl Role {
-    /// Returns `None` if no answer comes in time, or if the node does not know the question.
+    /// Returns `None` if no answer comes in time.
     pub(super) async fn ask(&self, node: u64, question: Question) -> Option<bool> {
         let ticks = match question {
             Question::Working(_) => 1,

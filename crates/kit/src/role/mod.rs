@@ -15,8 +15,8 @@
 //! work must be fenced: by [`Lease::fence`] in its transactions, or by an epoch in its own rows
 //! that a new holder raises before anything else. Safety never rests on a lease's time.
 //!
-//! The stored rows alone say who holds a role. A node that does not know these calls still agrees
-//! with the others, and merely waits for the lease.
+//! The stored rows alone say who holds a role. A node whose calls get no answer still agrees with
+//! the others, and merely waits for the lease.
 //!
 //! Nothing is sent before the first call of [`Role::holder`]. A node that has stopped calling it
 //! soon stops watching the holder.

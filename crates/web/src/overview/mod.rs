@@ -3,7 +3,7 @@
 //!
 //! The node that is asked collects a [`report`] from every live node, over the calls between services,
 //! and adds their [`series`] up. Nothing is sent between nodes while nobody asks. A node that does not
-//! answer, or runs an older version, has `"load": null` and is missing from the sums.
+//! answer has `"load": null` and is missing from the sums.
 //!
 //! The route needs the same right as `/v1/status`.
 

@@ -171,12 +171,8 @@ impl Point {
     }
 }
 
-/// The points of a node's report, moved by whole steps to a clock that shows `now_ms`. There are none
-/// if they have another step, as those of an older version may.
+/// The points of a node's report, moved by whole steps to a clock that shows `now_ms`.
 pub(super) fn aligned(report: &Value, step_ms: u64, now_ms: u64) -> Vec<Point> {
-    if report["step_ms"].as_u64().unwrap_or(STEP_MS) != step_ms {
-        return Vec::new();
-    }
     let offset_ms = now_ms as f64 - report["now_ms"].as_u64().unwrap_or(now_ms) as f64;
     // Rounding towards zero ignores the time that the report took.
     let shift_ms = (offset_ms / step_ms as f64) as i64 * step_ms as i64;
@@ -184,9 +180,9 @@ pub(super) fn aligned(report: &Value, step_ms: u64, now_ms: u64) -> Vec<Point> {
     points.map(|it| Point { at_ms: it.at_ms.saturating_add_signed(shift_ms), ..it }).collect()
 }
 
-/// The newest sample in a node's report. An older version has it only among its points.
+/// The newest sample in a node's report.
 pub(super) fn newest(report: &Value) -> Option<Point> {
-    Point::decode(report.get("newest").or(report["points"].as_array()?.last())?)
+    Point::decode(&report["newest"])
 }
 
 #[cfg(test)]
@@ -221,7 +217,6 @@ mod tests {
         let report = json!({ "now_ms": 10_500, "points": [step(7, 150).encode()] });
         assert_eq!(aligned(&report, STEP_MS, 10_100), [step(7, 150)]);
         assert_eq!(aligned(&report, STEP_MS, 70_600)[0].at_ms, 70_000);
-        assert_eq!(aligned(&report, 300_000, 10_100), [], "an older node has no coarse points");
     }
 
     #[test]

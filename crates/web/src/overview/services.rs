@@ -122,7 +122,7 @@ impl Services {
         json!([self.figures, self.latencies])
     }
 
-    /// What a node of an older version has left out counts as zero.
+    /// Reads that form. A missing number counts as zero.
     pub fn decode(encoded: &Value) -> Services {
         fn numbers<const N: usize>(list: &Value) -> [u64; N] {
             std::array::from_fn(|at| list[at].as_u64().unwrap_or(0))

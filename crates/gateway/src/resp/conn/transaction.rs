@@ -116,9 +116,6 @@ impl Watch {
         for ((bucket, key), version) in keys.iter().zip(versions) {
             let kv::Answer::Integer(version) = version else { return self.failed = true };
             let (bucket, version) = (*bucket, *version as u64);
-            if version == 0 && bucket.of_range().is_some() {
-                return self.failed = true; // The leader is of a version that knows no ranges.
-            }
             // The first look counts: a change after it must not be forgotten by a second one.
             if self.watched.insert((bucket, key.clone())) {
                 self.seen.push(Condition { bucket, key: key.clone(), version });

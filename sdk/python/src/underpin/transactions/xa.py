@@ -165,7 +165,7 @@ def _start(session: Session, call: Call, xid: str) -> bool:
     except Exception as error:
         if error_code(error) != _DUPLICATE_ID:
             raise
-        # Earlier versions of this package take no lock, but their users may list the branches.
+        # A running branch must never count as prepared, so the list confirms it if it may be read.
         with contextlib.suppress(PermissionError):
             if call not in _prepared(session):
                 raise running from error
