@@ -143,7 +143,7 @@ def a_key_that_had_several_expiry_times_expires_once() -> None:
 
 
 def a_script_that_writes_after_its_limit_keeps_nothing() -> None:
-    if "underpin" not in str(near.info()).lower():
+    if "underpin_version" not in near.info("server"):
         return
     writer.set("wide", "a" * 1_000_000)
     script = "redis.call('SET', 'kept', 1) for _ = 1, 70 do redis.pcall('GET', 'wide') end"
