@@ -43,7 +43,7 @@ impl Database {
 
     /// The same with more variables in its environment.
     pub fn start_with(kind: Kind, environment: BTreeMap<String, OsString>) -> Database {
-        let folder = Folder::new(if kind == Kind::MariaDb { "mariadb" } else { "postgres" });
+        let folder = if kind == Kind::MariaDb { Folder::new("mariadb") } else { postgres_folder() };
         let address = SocketAddr::from(([127, 0, 0, 1], place::ports(1)));
         if kind == Kind::Postgres {
             own(folder.path());
@@ -217,6 +217,16 @@ fn as_postgres(program: &Path) -> Command {
     // The folder that this runs in may be closed to that user.
     command.current_dir("/");
     command
+}
+
+/// A folder that the server's user can reach. It cannot if the repository lies in root's home.
+fn postgres_folder() -> Folder {
+    let folder = Folder::new("postgres");
+    let reached = as_postgres(Path::new("test")).arg("-d").arg(folder.path()).status();
+    match reached.is_ok_and(|status| status.success()) {
+        true => folder,
+        false => Folder::within(&std::env::temp_dir(), "underpin-postgres"),
+    }
 }
 
 fn own(folder: &Path) {

@@ -16,9 +16,14 @@ impl Folder {
     /// Makes a fresh one. It lies on the disk that the project is built on, not in memory, so that
     /// a sync costs what it costs.
     pub fn new(name: &str) -> Folder {
+        Folder::within(&target().join("e2e-data"), name)
+    }
+
+    /// Makes a fresh one in another place.
+    pub fn within(parent: &Path, name: &str) -> Folder {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        let path = target().join("e2e-data").join(format!("{name}-{}-{count}", process::id()));
+        let path = parent.join(format!("{name}-{}-{count}", process::id()));
         fs::create_dir_all(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         Folder(path)
     }
@@ -51,6 +56,18 @@ pub fn target() -> PathBuf {
     let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
     let marked = program.ancestors().find(|folder| marks.iter().any(|it| folder.join(it).exists()));
     marked.expect("cargo built this program").to_path_buf()
+}
+
+/// The words of a command line. A space in the path of the repository or of the [`target`] folder
+/// does not end a word.
+pub fn words(line: &str) -> Vec<String> {
+    words_keeping(line, &[&target().to_string_lossy(), env!("CARGO_MANIFEST_DIR")])
+}
+
+fn words_keeping(line: &str, paths: &[&str]) -> Vec<String> {
+    let protect = |line: String, path: &&str| line.replace(path, &path.replace(' ', "\0"));
+    let line = paths.iter().fold(line.to_owned(), protect);
+    line.split(' ').map(|word| word.replace('\0', " ")).collect()
 }
 
 /// The `underpin` binary: `UNDERPIN_BIN`, or built now.
@@ -118,6 +135,12 @@ pub fn number(variable: &str, otherwise: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_known_path_with_a_space_is_one_word() {
+        let words = words_keeping("restore /my clone/target/all --merge", &["/my clone/target"]);
+        assert_eq!(words, ["restore", "/my clone/target/all", "--merge"]);
+    }
 
     #[test]
     fn ports_are_given_once() {

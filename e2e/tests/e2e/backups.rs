@@ -321,7 +321,7 @@ fn container_and_ttl_nodes_come_back_as_what_they_were() {
 /// Runs `underpin` against the first node, and returns its exit code and messages.
 fn attempt(servers: &Servers, line: &str) -> (Option<i32>, String) {
     let mut command = Command::new(place::underpin());
-    command.args(line.split(' ')).env("UNDERPIN_ENDPOINT", servers.address(0).to_string());
+    command.args(place::words(line)).env("UNDERPIN_ENDPOINT", servers.address(0).to_string());
     let output = command.output().unwrap();
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
@@ -337,7 +337,7 @@ fn users_and_bucket_numbers_survive_a_restore() {
     old.tell(0, &["user", "set", "ann", "on", ">pw", "~ann:*", "+@read", "(~shared +set)"]);
     tell("user set guest on nopass ~* +@all -@admin");
     let file = old.home(0).join("all.backup").display().to_string();
-    tell(&format!("backup {file}"));
+    old.tell(0, &["backup", &file]);
     assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
 
     let mut conn = Conn::open(new.address(0), wait::READY).unwrap();

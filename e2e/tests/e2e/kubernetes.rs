@@ -10,6 +10,8 @@ use underpin_e2e::process::Process;
 use underpin_e2e::{http, wait};
 
 const MANIFEST: &str = include_str!("../../../packaging/kubernetes/underpin.yaml");
+/// A pod's processes run in its directory. The real path might need quotes, or contain `/data/`.
+const ROOT: &str = "/proc/self/cwd";
 const PORTS: [u16; 9] = [6379, 2181, 7400, 7480, 9092, 3306, 9000, 8081, 9190];
 
 struct StatefulSet {
@@ -59,16 +61,16 @@ impl StatefulSet {
                 text = text.replace(&format!("{host}:{port}"), &self.address(of, port).to_string());
             }
         }
-        let root = self.root(pod).display().to_string();
         ["/etc/underpin", "/run/underpin", "/data/"]
             .iter()
-            .fold(text, |text, path| text.replace(path, &format!("{root}{path}")))
+            .fold(text, |text, path| text.replace(path, &format!("{ROOT}{path}")))
     }
 
     fn command(&self, pod: usize, line: &str) -> Command {
         let directory = place::underpin().parent().unwrap().display();
         let mut command = Command::new("sh");
         command.args(self.localized(pod, line).strip_prefix("sh ").unwrap().split(' '));
+        command.current_dir(self.root(pod));
         command.env_clear().env("PATH", format!("{directory}:/usr/bin:/bin"));
         command.env("HOSTNAME", format!("underpin-{pod}"));
         command.env("POD_NAMESPACE", "default");

@@ -22,7 +22,7 @@ const BLOG: &str = "CREATE DATABASE blog; CREATE TABLE blog.posts (id INT PRIMAR
 /// Runs `underpin` with these bytes as its input, and returns its exit code and messages.
 fn run(servers: &Servers, line: &str, input: &[u8]) -> (i32, String) {
     let mut command = Command::new(place::underpin());
-    command.args(line.split(' ')).env("UNDERPIN_ENDPOINT", servers.address(0).to_string());
+    command.args(place::words(line)).env("UNDERPIN_ENDPOINT", servers.address(0).to_string());
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     // A restore that refuses does not read to the end.
@@ -32,7 +32,7 @@ fn run(servers: &Servers, line: &str, input: &[u8]) -> (i32, String) {
 }
 
 fn tell(servers: &Servers, line: &str) -> String {
-    servers.tell(0, &Vec::from_iter(line.split(' ')))
+    servers.tell(0, &Vec::from_iter(place::words(line).iter().map(String::as_str)))
 }
 
 /// Returns the path of a new backup.

@@ -100,7 +100,7 @@ fn deep_the_python_package_installs_from_a_wheel_and_from_git() {
     succeed(Command::new(place::python()).args(build).arg(&wheels));
     let wheel = std::fs::read_dir(wheels).unwrap().next().unwrap().unwrap().path();
     let root = std::fs::canonicalize(ROOT).unwrap();
-    let git = format!("git+file://{}#subdirectory=sdk/python", root.display());
+    let git = format!("git+file://{}#subdirectory=sdk/python", root.display()).replace(' ', "%20");
     for (name, source) in [("wheel", wheel.display().to_string()), ("git", git)] {
         let environment = folder.join(name);
         succeed(Command::new("python3").args(["-m", "venv"]).arg(&environment));

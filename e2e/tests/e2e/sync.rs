@@ -10,14 +10,19 @@ use underpin_e2e::place::Folder;
 use underpin_e2e::wait;
 use underpin_e2e::writers::{self, WriteHistory, Writers};
 
-/// Compiles the library that makes syncs of the log fail in a server it is loaded into.
-fn failing_sync(folder: &Folder) -> PathBuf {
+/// Compiles the library that makes syncs of the log fail, and returns the variables that load it into
+/// a server. A path in `LD_PRELOAD` cannot have a space, so that has only the name.
+fn failing_sync(folder: &Folder) -> [(&'static str, &Path); 2] {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/failing_sync.c");
-    let library = folder.join("failing_sync.so");
+    let library = Path::new("failing_sync.so");
     let mut compiler = Command::new("cc");
-    compiler.args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).arg(source).arg("-ldl");
+    compiler
+        .args(["-shared", "-fPIC", "-O1", "-o"])
+        .arg(folder.path().join(library))
+        .arg(source)
+        .arg("-ldl");
     assert!(compiler.status().expect("a C compiler").success(), "{compiler:?} failed");
-    library
+    [("LD_PRELOAD", library), ("LD_LIBRARY_PATH", folder.path())]
 }
 
 fn switch(cluster: &Servers, node: usize) -> PathBuf {
@@ -67,8 +72,7 @@ fn kept(cluster: &Servers, diaries: Vec<WriteHistory>) {
 #[test]
 fn a_failed_sync_ends_the_node_and_nothing_acknowledged_is_lost() {
     let folder = Folder::new("failing-sync");
-    let library = failing_sync(&folder);
-    let environment = &[("LD_PRELOAD", library.as_path())];
+    let environment = &failing_sync(&folder);
     let mut cluster = Servers::start_with(3, &Setup { environment, ..Setup::default() });
     let load = Writers::start(&cluster.addresses(), 12);
     load.everyone(20);
@@ -111,8 +115,7 @@ fn a_failed_sync_ends_the_node_and_nothing_acknowledged_is_lost() {
 #[test]
 fn a_torn_tail_is_cut_off_and_nothing_acknowledged_is_lost() {
     let folder = Folder::new("torn");
-    let library = failing_sync(&folder);
-    let environment = &[("LD_PRELOAD", library.as_path())];
+    let environment = &failing_sync(&folder);
     let mut cluster = Servers::start_with(3, &Setup { environment, ..Setup::default() });
     let load = Writers::start(&cluster.addresses(), 6);
     load.everyone(20);

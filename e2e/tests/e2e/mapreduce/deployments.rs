@@ -37,7 +37,7 @@ fn deep_a_terminal_shows_three_progress_bars() {
     Site::start(1).run(
         r#"
         : > shown
-        after() { echo "until grep -aq '$1 of 2 tasks' $TMPDIR/shown; do sleep 0.1; done; cat"; }
+        after() { echo "until grep -aq '$1 of 2 tasks' '$TMPDIR/shown'; do sleep 0.1; done; cat"; }
         MAP=$(after 0) REDUCE=$(after 2) TERM=xterm script -qefc 'stty cols 80 rows 24
             "$BIN" job run --input s3://data/in/plain --output s3://data/out --split-size 500KB \
                 --mapper "$MAP" --reducer "$REDUCE" --attempts 1' shown < /dev/null > /dev/null
@@ -109,7 +109,7 @@ fn deep_a_worker_first_takes_the_tasks_whose_input_is_on_its_node() {
             seq -f "object-$name %g" 3000 | underpin fs cp - s3://data/in/$name
         done
         underpin job run --detach --input s3://data/in/ --output s3://data/out --reducers 0 \
-            --split-size 100KB --mapper 'cut -d" " -f1 | uniq | tee -a $TMPDIR/order'
+            --split-size 100KB --mapper 'cut -d" " -f1 | uniq | tee -a "$TMPDIR/order"'
         UNDERPIN_ENDPOINT=$NODE underpin worker --job 1 --slots 1
         grep -rhao 'object-[0-9][0-9] 1500' "$VOLUMES" | cut -d' ' -f1 | sort -u > stored
         [ -s stored ] && [ $(wc -l < stored) -lt 40 ]

@@ -157,7 +157,7 @@ fn deep_a_refused_failed_or_cancelled_job_leaves_nothing() {
         "#,
     );
     let hanging = "job run --input s3://data/in/ --output s3://data/out \
-                   --reducer 'touch $TMPDIR/hangs-$$; sleep 1000'";
+                   --reducer 'touch \"$TMPDIR/hangs-$$\"; sleep 1000'";
     let mut interrupted = site.background("interrupted", hanging);
     site.wait_for_files("hangs-", 1);
     interrupted.signal("INT");
@@ -180,8 +180,8 @@ fn deep_a_refused_failed_or_cancelled_job_leaves_nothing() {
 fn the_output_is_the_same_when_workers_the_submitter_and_nodes_are_killed() {
     let mut site = Site::start(3);
     let gated = |name: &str| {
-        let open = format!("[ -e $TMPDIR/open-{name} ] || [ ! -d $TMPDIR ]");
-        format!("'touch $TMPDIR/{name}-$$; until {open}; do sleep 0.1; done; cat'")
+        let open = format!(r#"[ -e "$TMPDIR/open-{name}" ] || [ ! -d "$TMPDIR" ]"#);
+        format!(r#"'touch "$TMPDIR/{name}-$$"; until {open}; do sleep 0.1; done; cat'"#)
     };
     let start = |name: &str| site.background(name, "worker --slots 1");
     let mut workers = ["first", "second", "third"].map(start);
@@ -225,7 +225,7 @@ fn deep_a_stuck_attempt_is_overtaken_and_the_history_survives_a_restore() {
     let id = site.run(
         r#"underpin job run --detach --input s3://data/in/ --output s3://data/out \
            --split-size 200KB --reducers 0 \
-           --mapper 'if mkdir $TMPDIR/once 2>/dev/null; then sleep 500; fi; cat'"#,
+           --mapper 'if mkdir "$TMPDIR/once" 2>/dev/null; then sleep 500; fi; cat'"#,
     );
     let job = site.finished_job(id.trim().parse().unwrap());
     assert!(job["state"] == "succeeded" && ends(&job, "done") > 4, "{job}");
@@ -353,11 +353,11 @@ fn deep_dask_and_spark_write_the_same_parts() {
         &Site::start(1),
         r#"
         trap 'kill -KILL $(jobs -p)' EXIT
-        dask="$UNDERPIN_PYTHON -m dask"
-        $dask scheduler --host 127.0.0.1 --port $PORT --no-dashboard \
+        dask=("$UNDERPIN_PYTHON" -m dask)
+        "${dask[@]}" scheduler --host 127.0.0.1 --port $PORT --no-dashboard \
             --dashboard-address 127.0.0.1:0 >dask.log 2>&1 &
         for _ in 1 2; do
-            $dask worker 127.0.0.1:$PORT --host 127.0.0.1 --nthreads 1 --no-nanny \
+            "${dask[@]}" worker 127.0.0.1:$PORT --host 127.0.0.1 --nthreads 1 --no-nanny \
                 --no-dashboard >>dask.log 2>&1 &
         done
         same() {
@@ -391,6 +391,6 @@ fn deep_dask_and_spark_write_the_same_parts() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_dask_and_spark_read_and_write_stored_data() {
-    let pytest = "$UNDERPIN_PYTHON -m pytest -q --tb=short -p no:cacheprovider";
-    with_engines(&Site::start(1), &format!("{pytest} $ROOT/sdk/python/tests/jobs"));
+    let pytest = r#""$UNDERPIN_PYTHON" -m pytest -q --tb=short -p no:cacheprovider"#;
+    with_engines(&Site::start(1), &format!(r#"{pytest} "$ROOT/sdk/python/tests/jobs""#));
 }

@@ -20,7 +20,7 @@ END
         for engine in dask spark; do
             run() { underpin job run --engine $engine --slots 1 --task-timeout 3 "$@"; }
             flaky() { run --input s3://data/in/plain --output s3://data/$1 --file flaky \
-                --env COUNT=$PWD/$1 --mapper './flaky map' --reducer './flaky reduce' "${@:2}"; }
+                --env "COUNT=$PWD/$1" --mapper './flaky map' --reducer './flaky reduce' "${@:2}"; }
             flaky $engine
             parts s3://data/$engine | sort | cmp - <(sort in/plain)
             [ $(cat $engine-map $engine-reduce | wc -l) = 6 ]

@@ -195,7 +195,7 @@ fn deep_a_comparison_notices_each_part_of_a_definition() {
 fn deep_the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only() {
     let (maria, folder) = (MySql::start_mariadb(1), Folder::new("hook"));
     let (started, released) = (folder.join("started"), folder.join("released"));
-    let script = "touch $0; until [ -e $1 ]; do sleep 0.1; done";
+    let script = r#"touch "$0"; until [ -e "$1" ]; do sleep 0.1; done"#;
     let setting =
         format!("[sql]\nfence_command = ['sh', '-c', {script:?}, {started:?}, {released:?}]");
     let underpin = Underpin::of(SqlServers::start_with(1, &setting));

@@ -20,7 +20,7 @@ fn restore_around(
 ) -> (i32, String) {
     let gate = Gate::start(servers.address(0), word);
     let mut restore = Command::new(place::underpin());
-    restore.args(["restore", "--timeout", "10m"]).args(arguments.split(' '));
+    restore.args(["restore", "--timeout", "10m"]).args(place::words(arguments));
     restore.env("UNDERPIN_ENDPOINT", gate.address().to_string());
     let mut restore = restore.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let has_stopped = || (gate.is_reached() || restore.try_wait().unwrap().is_some()).then_some(());
@@ -266,7 +266,7 @@ fn deep_delayed_messages_wait_for_an_interrupted_restore_which_names_a_clients_c
         redis(&new, "FLUSHALL");
         let gate = Gate::start(new.address(0), BODY);
         let mut restore = Command::new(place::underpin());
-        restore.args(line.split(' ')).env("UNDERPIN_ENDPOINT", gate.address().to_string());
+        restore.args(place::words(&line)).env("UNDERPIN_ENDPOINT", gate.address().to_string());
         let mut restore = restore.spawn().unwrap();
         wait::until(BODY, wait::READY * 3, || gate.is_reached().then_some(()));
         restore.kill().and_then(|()| restore.wait()).unwrap();
