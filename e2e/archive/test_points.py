@@ -222,7 +222,8 @@ def test_a_point_says_that_it_is_not_one_cut_or_lacks_something(tmp_path):
 
     def change(data):
         """The snapshot pauses neither the logs nor the tree."""
-        return re.sub(rb"(?s)\*\d(\r\n\$15\r\nUNDERPIN.MOMENT\r\n\$4\r\nOPEN\r\n).*", rb"*2\1", data)
+        opening = rb"(?s)\*\d(\r\n\$15\r\nUNDERPIN.MOMENT\r\n\$4\r\nOPEN\r\n).*"
+        return re.sub(opening, rb"*2\1", data)
 
     with Cluster(tmp_path) as cluster, Proxy(cluster, b"OPEN", bool, change=change) as proxy:
         cluster.run("topic", "create", "events", "--partitions", "1")
