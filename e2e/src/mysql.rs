@@ -57,15 +57,16 @@ impl MySql {
         let command = |program| {
             let mut command = Command::new(program);
             // A MariaDB that starts deletes the temporary tables of others in the same directory.
-            command.args(["--no-defaults", "--user=root"]).env("TMPDIR", folder.path());
+            command.arg("--no-defaults").env("TMPDIR", folder.path());
             command.arg(format!("--datadir={}", folder.join("data").display()));
             command
         };
+        // With `--user`, this script fails in a path that has a space.
         let options = ["--auth-root-authentication-method=normal", "--skip-test-db"];
         succeed(command("mariadb-install-db").args(options));
         let mut command = command("mariadbd");
         command
-            .args(["--bind-address=127.0.0.1", "--socket=its.sock", "--log-bin=bin"])
+            .args(["--user=root", "--bind-address=127.0.0.1", "--socket=its.sock", "--log-bin=bin"])
             .args(arguments);
         command.args([format!("--port={port}"), format!("--server-id={server_id}")]);
         let process = Process::start(&mut command, &folder.join("log"));
