@@ -71,8 +71,7 @@ impl Bucket {
     /// its version is as new as the newest change among them.
     ///
     /// A [`Condition`](super::Condition) on it holds if none of these keys was written, made or deleted after its version,
-    /// which no row tells: only the leader knows, by what changed lately. A version that does not know of
-    /// ranges takes it for a bucket without keys, whose versions are 0.
+    /// which no row tells: only the leader knows, by what changed lately.
     pub fn range(self) -> Bucket {
         Bucket(self.0 | RANGES)
     }

@@ -256,7 +256,7 @@ fn outcomes_failures_and_walks_are_read_back() {
     }
 }
 
-/// The numbers are those that nodes of earlier versions send and expect.
+/// The numbers are those that nodes of the previous release send and expect.
 #[test]
 fn a_refusal_that_callers_act_on_never_becomes_other() {
     use base::MetaRefusal::{self, *};

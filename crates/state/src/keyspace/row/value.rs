@@ -6,7 +6,7 @@ use base::{Bytes, Stamp};
 
 const FORMAT: u8 = 1;
 /// The bit of a collection's first byte which says that its last change left a journal. The row's flags
-/// repeat it, so that an earlier version refuses the row instead of reading pages without their edits.
+/// repeat it.
 pub(crate) const MAY_HAVE_JOURNAL: u8 = 1 << 3;
 pub(super) const HAS_EXPIRY: u8 = 1 << 0;
 /// The value belongs to a transaction that is not decided yet. No version writes it so far.

@@ -251,7 +251,7 @@ impl Stream {
         let active_ms = if is_active { Some(on.now()) } else { before };
         let mut out = Writer::with_capacity(16);
         out.u64(on.now());
-        // Records of earlier versions end here, and those versions read no further.
+        // A record that ends here was active when it was last seen.
         if active_ms != Some(on.now()) {
             out.i64(active_ms.map_or(-1, |ms| ms as i64));
         }
