@@ -5,7 +5,6 @@ use crate::layout::feed::CHUNK_BYTES;
 use crate::layout::{self, Field, HolderId, KeyWrite, Staged, fits, queue, size};
 use crate::message::Body;
 use crate::{EVENT_BYTES_MAX, KeyRange, Options, Result};
-use base::ClusterVersion;
 use bytes::{Bytes, BytesMut};
 use handle::db::Database;
 
@@ -111,13 +110,7 @@ impl<'a> Stager<'a> {
 
     async fn put(&mut self, chunk: Bytes) -> Result<()> {
         let index = self.staged.write_chunks + self.staged.event_chunks;
-        // A manager of 0.2 could not read it.
-        let chunk = if self.db.cluster_version() >= ClusterVersion::V0_3 {
-            layout::compress(chunk)
-        } else {
-            chunk
-        };
-        self.chunks.push((layout::staged_key(self.holder, index), chunk));
+        self.chunks.push((layout::staged_key(self.holder, index), layout::compress(chunk)));
         let bytes: usize = self.chunks.iter().map(|(_, chunk)| chunk.len()).sum();
         if bytes >= self.options.chunk_bytes() { self.flush().await } else { Ok(()) }
     }

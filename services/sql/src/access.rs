@@ -119,7 +119,7 @@ pub const ACTIONS: &[Action] = &[
     RECOVER,
 ];
 
-/// It allows nothing. It is no rule of `sql`, so that earlier releases do not take it for a grant.
+/// It allows nothing. It is no rule of `sql`, and so no grant.
 pub const STRICT_RULE: &str = "mysql:strict:privileges";
 const STRICT: Action = action("strict", "", false);
 

@@ -28,8 +28,6 @@ pub const BINLOG_DUMP: &str = "Binlog Dump";
 /// How much of it `underpin top` gets.
 const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// What nodes of 0.2 ask before they use a feature, and the answers that they expect.
-const QUESTIONS_OF_0_2: [(&str, &str); 2] = [("revision", "15"), ("rebuilds", "true")];
 
 /// One session.
 pub struct Process {
@@ -70,9 +68,7 @@ pub struct ProcessRow {
     pub state: Cow<'static, str>,
     /// The running statement.
     pub text: Option<String>,
-    #[serde(default)]
     pub transaction: TransactionRow,
-    #[serde(default)]
     pub replica: Option<ReplicaRow>,
 }
 
@@ -88,7 +84,7 @@ pub struct ReplicaRow {
 /// What INNODB_TRX tells about a session's latest transaction.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct TransactionRow {
-    /// It is unknown for a node's own work, and for the sessions of earlier releases.
+    /// It is unknown for a node's own work.
     pub isolation: Option<Cow<'static, str>>,
     pub is_read_only: bool,
     pub ignores_foreign_keys: bool,
@@ -286,9 +282,6 @@ impl Processes {
         let processes = Arc::new(Processes { peers: peers.clone(), table: Mutex::default() });
         let weak = Arc::downgrade(&processes);
         peers.serve(move |_, request| {
-            if let Some((_, answer)) = QUESTIONS_OF_0_2.iter().find(|(it, _)| request == *it) {
-                return std::future::ready(Bytes::from(*answer));
-            }
             let request = serde_json::from_slice(&request).ok().zip(weak.upgrade());
             let rows = request.map(|(request, processes)| processes.answer(&request));
             std::future::ready(serde_json::to_vec(&rows).unwrap_or_default().into())

@@ -14,7 +14,6 @@ use super::{BUCKET, Changefeed, Changefeeds, Covered, POLL, check_keys, restored
 use crate::{Identity, database_error, is_transient};
 use handle::db::log::{LogId, Rejection};
 use handle::db::{self, Version, Write};
-use kit::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
@@ -141,8 +140,7 @@ impl Publisher<'_> {
             let mut feed = Changefeed { progress: next, error: None, ..self.feed.clone() };
             feed.snapshots.retain(|it| it.last >= feed.progress.done.transaction);
             records = match (read, reader.unrecorded.take()) {
-                // The publisher of an earlier release would not leave out what a snapshot covers.
-                (Err(_), Some(table)) if feeds.db.cluster_version() >= ClusterVersion::V0_3 => {
+                (Err(_), Some(table)) => {
                     return Box::pin(self.publish_snapshot(feed, table)).await;
                 }
                 (read, _) => read?,

@@ -201,7 +201,7 @@ fn emptied_tables(
                 let TableName { database, name } = unrecorded.insert(table);
                 let message = format!(
                     "Transaction {transaction} has changed the rows of {database}.{name}. The \
-                     changefeed publishes them again once the upgrade has been finalized"
+                     changefeed must publish them again"
                 );
                 Err(Error::new(1236, message))
             }

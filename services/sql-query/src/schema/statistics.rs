@@ -1,8 +1,7 @@
 //! What is known about the contents of a table.
 //!
-//! The catalog stores the statistics with their table. They affect no result, so every field is
-//! optional for a reader: an earlier release ignores those that it does not know, and drops them
-//! when it writes the table's entry.
+//! The catalog stores the statistics with their table. They affect no result, so a reader needs only
+//! the fields that every release has stored.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Has a commit written, and finds out what became of it if no answer comes.
 
+use crate::client::Client;
 use crate::client::holder::Holder;
 use crate::client::holder_state::Phase;
-use crate::client::{Client, previous};
 use crate::layout::HolderId;
 use crate::message::{Reply, Request, Submission};
 use crate::{Committed, Error, Result};
@@ -38,15 +38,10 @@ pub async fn send(client: &Arc<Client>, holder: &Holder, request: Submission) ->
 async fn deliver(client: &Arc<Client>, request: &Submission) -> Result<Reply> {
     let mut has_arrived = false;
     loop {
-        let reply = match client.previous.is_manager(client) {
-            true => Box::pin(previous::commit(client, request)).await,
-            false => client.call(Request::Submit(request.clone().into())).await,
-        };
-        match reply {
+        match client.call(Request::Submit(request.clone().into())).await {
             Ok(Reply::Waiting) => has_arrived = true,
             // The earlier call may have had an effect.
             Err(_) | Ok(Reply::Conflict) if has_arrived => return Ok(Reply::Interrupted),
-            Ok(reply) if client.previous.note_answer(client, &reply) => {}
             reply => return reply,
         }
     }

@@ -2,14 +2,13 @@
 
 use crate::client::holder_state::{HolderState, Lease, Phase};
 use crate::client::{Client, snapshots};
-use crate::layout::{self, HolderId};
+use crate::layout::{self, HolderId, Unused};
 use crate::lock::spilled::SpilledLocks;
 use crate::lock::{LockSet, Target};
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
 };
 use crate::{Error, KeyRange, Mode, Result, Snapshot, Wait, locked};
-use base::ClusterVersion;
 use bytes::Bytes;
 use handle::Pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -208,7 +207,6 @@ impl Holder {
             state.spilled = Some(Arc::new(spilled));
             state.locks.take_keys();
         }
-        // A manager that does not know this request keeps the locks.
         self.client.call(request).await.map(drop)
     }
 
@@ -219,9 +217,7 @@ impl Holder {
             let mut state = locked(&self.state);
             let is_leased = matches!(&state.lease, Lease::Granted(it, _) if it.start == prefix);
             let is_due = !is_leased && !state.locks.has_keys();
-            // A manager of 0.2 does not know the request.
-            let is_known = self.client.db.cluster_version() >= ClusterVersion::V0_3;
-            let Some(spilled) = state.spilled.clone().filter(|_| is_due && is_known) else {
+            let Some(spilled) = state.spilled.clone().filter(|_| is_due) else {
                 return Ok(());
             };
             state.lease = Lease::Requested;
@@ -263,8 +259,8 @@ impl Holder {
                 Wait::Skip => OnConflict::Skip,
             };
             let request = |claim| {
-                let (targets, reads) = (targets.to_vec(), false);
-                Request::Lock(LockRequest { claim, number, targets, mode, on_conflict, reads })
+                let (targets, unused) = (targets.to_vec(), Unused);
+                Request::Lock(LockRequest { claim, number, targets, mode, on_conflict, unused })
             };
             let accept = |reply, state: &mut HolderState| {
                 let Reply::Lock { applied, outcome, .. } = reply else {

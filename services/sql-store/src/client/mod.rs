@@ -12,7 +12,6 @@ mod fragments;
 mod holder;
 mod holder_state;
 mod node_calls;
-mod previous;
 mod read_ahead;
 mod reserve;
 mod route;
@@ -38,7 +37,6 @@ pub use writers::Writers;
 
 use crate::client::fragments::Fragments;
 use crate::client::holder_state::{HolderState, Phase};
-use crate::client::previous::Previous;
 use crate::client::route::Route;
 use crate::client::snapshots::Snapshots;
 use crate::client::tail::Tail;
@@ -72,7 +70,6 @@ pub struct Client {
     pub snapshots: Snapshots,
     pub fragments: Fragments,
     pub tail: Mutex<Tail>,
-    pub previous: Previous,
     reserve_use: reserve::ReserveUse,
     pub directory: Option<Arc<Directory>>,
     pub on_deadlock: std::sync::OnceLock<crate::client::store::DeadlockHook>,
@@ -139,7 +136,6 @@ impl Client {
             fragments: Fragments::new(metrics),
             on_deadlock: Default::default(),
             tail: Mutex::new(Tail::new(&options, metrics)),
-            previous: Previous::default(),
             reserve_use: Default::default(),
             directory: options.spill_directory.clone().map(|it| Directory::new(it, metrics).into()),
             db,

@@ -6,7 +6,7 @@ use crate::layout::{Field, HolderId};
 use crate::lock::listing::{Listed, LockHolder, LockList};
 use crate::message::nodes::{NodeRequest, SERVICE, ask_all};
 use crate::message::{Reply, Request};
-use crate::{Direction, Error, Result};
+use crate::{Direction, Result};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +17,7 @@ pub fn serve(client: &Arc<Client>) {
         let client = client.upgrade().filter(|client| !client.route.stop.is_set());
         async move {
             match (client, NodeRequest::decode(request)) {
-                (Some(client), Ok(NodeRequest::Identify | NodeRequest::KnowsSlots)) => {
-                    client.id.encode()
-                }
+                (Some(client), Ok(NodeRequest::Identify)) => client.id.encode(),
                 (Some(client), Ok(NodeRequest::Report { epoch })) => client.report(epoch).encode(),
                 (Some(client), Ok(NodeRequest::Conflicts { holder, targets, mode, backward })) => {
                     let direction = if backward { Direction::Backward } else { Direction::Forward };
@@ -38,10 +36,6 @@ pub fn serve(client: &Arc<Client>) {
 pub async fn list_locks(client: &Client) -> Result<LockList> {
     let Listed { holders, is_partial } = match client.call(Request::ListLocks).await? {
         Reply::Locks(listed) => listed,
-        Reply::Failed(_) => {
-            let why = "the node that keeps the locks is too old to list them; finish the upgrade";
-            return Err(Error::Unavailable(why.into()));
-        }
         other => return Err(other.into_error()),
     };
     let is_remote = holders.iter().any(|(id, _)| id.client != client.id);

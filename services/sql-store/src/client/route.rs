@@ -85,7 +85,7 @@ impl Route {
                 Err(Error::Restoring) => Reply::restoring(),
                 result => result.unwrap_or(Reply::NotManager),
             },
-            Err(error) => Reply::not_understood(&error),
+            Err(error) => Reply::failed(format!("the manager cannot decode the call: {error}")),
         };
         reply.encode()
     }

@@ -5,7 +5,7 @@
 //! who arrive during it share the next one, which begins after their arrival and so has every commit
 //! that was acknowledged before.
 
-use crate::client::{Client, Taken, previous};
+use crate::client::{Client, Taken};
 use crate::message::{DeferredLocks, Reading, Reply, Request};
 use crate::{Result, Snapshot, locked};
 use handle::Pending;
@@ -73,23 +73,12 @@ async fn exchange(client: &Arc<Client>, question: Option<Question>) -> Result<Re
 }
 
 async fn ask(client: &Arc<Client>, question: Option<Question>) -> Result<(Snapshot, Reply)> {
-    let reply = loop {
-        let reader = client.reader();
-        if client.previous.is_manager(client) {
-            match Box::pin(previous::ask(client, question.clone())).await? {
-                Reply::WrongVersion => continue,
-                reply => break reply,
-            }
-        }
-        let request = match question.clone() {
-            Some((request, locks)) => Request::Reading(Reading { reader, locks, request }.into()),
-            None => Request::Snapshot(reader),
-        };
-        let reply = client.route.call(request).await?;
-        if !client.previous.note_answer(client, &reply) {
-            break reply;
-        }
+    let reader = client.reader();
+    let request = match question {
+        Some((request, locks)) => Request::Reading(Reading { reader, locks, request }.into()),
+        None => Request::Snapshot(reader),
     };
+    let reply = client.call(request).await?;
     let Reply::Updated { update, reply } = reply else { return Err(reply.into_error()) };
     let snapshot = update.snapshot;
     locked(&client.tail).learn(update)?;

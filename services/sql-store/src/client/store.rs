@@ -2,7 +2,7 @@
 
 use crate::client::route::Route;
 use crate::client::{Client, fragments, node_calls};
-use crate::layout::{BUCKET, HEAD, feed};
+use crate::layout::{BUCKET, HEAD, Unused, feed};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction};
@@ -161,14 +161,14 @@ impl Store {
     }
 
     async fn published(&self) -> Result<Snapshot> {
-        match self.client.call(Request::Published { since: u64::MAX }).await? {
+        match self.client.call(Request::Published(Unused)).await? {
             Reply::Published { applied, .. } => Ok(applied),
             other => Err(other.into_error()),
         }
     }
 
     /// Who holds locks and who waits, in the whole cluster. This starts no manager in an unused
-    /// store. It fails with [`crate::Error::Unavailable`] if the manager is of an earlier version.
+    /// store.
     pub fn locks(&self) -> Pending<'_, Result<LockList>> {
         Box::pin(async move {
             if !self.is_used().await? {

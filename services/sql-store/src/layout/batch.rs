@@ -18,8 +18,6 @@ const STEPS_REPLACED: usize = 16;
 pub struct Batch {
     pub writes: Vec<KeyWrite>,
     pub record: BatchRecord,
-    /// The keys that did not exist before.
-    pub created: Vec<Bytes>,
     /// The queues that get messages.
     pub queues: BTreeSet<Bytes>,
     destroyed: u64,
@@ -62,7 +60,6 @@ impl Batch {
         let (data_key, has_previous) = (layout::data_key(key), stored.is_some());
         let undo = if has_previous { Undo::Key } else { Undo::None };
         let version = Version { timestamp, undo, value: value.clone() }.encode();
-        self.created.extend((!has_previous).then(|| data_key.clone()));
         self.writes.push((data_key, Some(version.clone())));
         if has_previous {
             self.writes.push((layout::undo_key(key, timestamp), stored));
@@ -75,7 +72,6 @@ impl Batch {
         for range in ranges {
             self.destroyed += 1;
             let key = layout::numbered(DESTROYED, &[timestamp, self.destroyed]);
-            self.created.push(key.clone());
             self.set(key, range);
         }
     }
@@ -108,7 +104,6 @@ impl Batch {
     pub fn add_message(&mut self, (key, value): &KeyWrite, timestamp: u64, commit: u64) -> bool {
         let Some((queue, key)) = queue::place(key, timestamp, commit) else { return false };
         self.queues.insert(queue);
-        self.created.push(key.clone());
         self.writes.push((key, value.clone()));
         true
     }

@@ -39,6 +39,11 @@ pub trait Field: Sized {
     }
 }
 
+/// The place of a field that has no meaning any more: a number, a flag, or a list or an option that is
+/// always empty. It is written as 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Unused;
+
 /// Compresses an encoded value that is soon deleted again, if that makes it shorter. Until then it passes
 /// through the log, a flush and some compactions of each replica, which cost more.
 pub fn compress(plain: Bytes) -> Bytes {
@@ -109,6 +114,15 @@ macro_rules! variants {
 }
 
 pub(crate) use variants;
+
+impl Field for Unused {
+    fn put(&self, out: &mut Writer) {
+        out.varint(0);
+    }
+    fn take(input: &mut Reader) -> Decoded<Self> {
+        input.varint().map(|_| Unused)
+    }
+}
 
 impl Field for u64 {
     fn put(&self, out: &mut Writer) {

@@ -20,7 +20,7 @@
 //! | `v` timestamp, last key, number | an [undo block](crate::layout::undo) of a large transaction |
 //! | `w` slot, `e`, timestamp | the events of a batch |
 //! | `w` slot, `f`, timestamp | its redo record: the rows that the shards get later |
-//! | `w` slot, `g`, timestamp | its [`Traces`](crate::layout::slots::Traces), if a node of 0.2 wrote it |
+//! | `w` slot, `g`, timestamp | its [`Traces`](crate::layout::slots::Traces), if release 0.2 wrote it |
 //! | `w` slot, `h` | the last batch of the [`Slot`](crate::layout::slots::Slot) |
 //! | `x` timestamp, index | a range to destroy |
 
@@ -33,7 +33,7 @@ mod rows;
 pub mod slots;
 pub mod undo;
 
-pub use codec::{Decoded, Field, compress, decompress};
+pub use codec::{Decoded, Field, Unused, compress, decompress};
 pub(crate) use codec::{fields, variants};
 pub use rows::{KeyWrite, Row, VERSION_BYTES, fits, merge, size};
 
@@ -62,8 +62,6 @@ pub const BATCHES: u8 = b'g';
 pub const STAGED: u8 = b's';
 pub const UNDO_BLOCKS: u8 = b'v';
 pub const DESTROYED: u8 = b'x';
-/// Every reserved timestamp is a multiple of this, by which earlier versions know a provisional one.
-pub const RESERVED_STRIDE: u64 = 64;
 /// The most keys in one request.
 const KEYS_IN_READ: usize = 1_000;
 
@@ -133,11 +131,10 @@ pub struct Head {
     pub serial: u64,
     pub applied: Snapshot,
     pub pending: Option<Pending>,
-    /// In the order of their timestamps. While there are any, earlier versions cannot decode the
-    /// head, and so cannot run the manager.
+    /// In the order of their timestamps.
     pub reserved: Vec<Reserved>,
-    /// Present once the slots are open, and then earlier versions cannot decode the head either. The
-    /// counters in the slots up to this timestamp are older than the stored ones.
+    /// Present once the slots are open. The counters in the slots up to this timestamp are older than
+    /// the stored ones.
     pub issued: Option<u64>,
 }
 
@@ -155,12 +152,10 @@ pub struct Reserved {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     pub chunk: u64,
-    /// Only 0.2 sets it.
-    pub row: u64,
+    pub unused: Unused,
 }
 
-/// A large transaction that has committed and is applied before any other, as long as some node is
-/// of an earlier version.
+/// A large transaction of release 0.1 that has committed, and is applied before any other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pending {
     pub holder: HolderId,
@@ -186,7 +181,7 @@ pub struct Tenure {
     pub epoch: u64,
     /// Snapshots before this timestamp may have lost versions, and commits their records.
     pub horizon: u64,
-    /// Present once commits leave their rows to the applier. Then 0.2 cannot decode it.
+    /// Present once commits leave their rows to the applier.
     pub applier: Option<Applied>,
 }
 
@@ -287,7 +282,7 @@ fields!(HolderId: client, number);
 crate::layout::variants!(Undo: 0 None, 1 Key, 2 Block);
 fields!(Version: timestamp, undo, value);
 fields!(Reserved: holder, timestamp, staged, changes_catalog, time_ms);
-fields!(Progress: chunk, row);
+fields!(Progress: chunk, unused);
 fields!(Pending: holder, staged, next_chunk, time_ms, target);
 fields!(Staged: write_chunks, event_chunks, event_bytes);
 fields!(Tenure: epoch, horizon; applier: Option<Applied>);

@@ -4,9 +4,7 @@
 //! A block is written before the rows that refer to it. Two attempts at a transaction can cut their
 //! blocks differently, so blocks may overlap, and their keys end with a random number.
 
-use crate::layout::{
-    self, BATCHES, BUCKET, BatchRecord, Decoded, Field, UNDO_BLOCKS, Undo, fields,
-};
+use crate::layout::{self, BUCKET, Decoded, Field, UNDO_BLOCKS, fields};
 use crate::{Options, Result};
 use bytes::Bytes;
 use handle::db::{Database, Range};
@@ -28,7 +26,6 @@ pub struct UndoWriter<'a> {
     db: &'a Database,
     options: &'a Options,
     timestamp: u64,
-    place: Undo,
     block: Vec<Replaced>,
     block_bytes: usize,
     writes: Vec<(Bytes, Bytes)>,
@@ -36,9 +33,9 @@ pub struct UndoWriter<'a> {
 }
 
 impl<'a> UndoWriter<'a> {
-    pub fn new(db: &'a Database, options: &'a Options, timestamp: u64, place: Undo) -> Self {
+    pub fn new(db: &'a Database, options: &'a Options, timestamp: u64) -> Self {
         let (block, block_bytes, writes, write_bytes) = Default::default();
-        UndoWriter { db, options, timestamp, place, block, block_bytes, writes, write_bytes }
+        UndoWriter { db, options, timestamp, block, block_bytes, writes, write_bytes }
     }
 
     pub async fn add(&mut self, key: &Bytes, version: Bytes, is_deleted: bool) -> Result<()> {
@@ -67,17 +64,8 @@ impl<'a> UndoWriter<'a> {
         let (block, timestamp) = (std::mem::take(&mut self.block), self.timestamp);
         let Some(last) = block.last() else { return };
         self.write_bytes += std::mem::take(&mut self.block_bytes);
-        if self.place == Undo::Block {
-            let key = [&block_key(timestamp, &last.key)[..], &self.db.random().to_be_bytes()];
-            return self.writes.push((key.concat().into(), layout::compress(block.encode())));
-        }
-        let mut record = BatchRecord::default();
-        for Replaced { key, version, is_deleted } in block {
-            self.writes.push((layout::undo_key(&key, timestamp), version));
-            record.replaced.push((key, is_deleted));
-        }
-        let key = layout::numbered(BATCHES, &[timestamp, u64::MAX, self.db.random()]);
-        self.writes.push((key, record.encode()));
+        let key = [&block_key(timestamp, &last.key)[..], &self.db.random().to_be_bytes()];
+        self.writes.push((key.concat().into(), layout::compress(block.encode())));
     }
 }
 

@@ -5,9 +5,9 @@ use super::holders::Admission;
 use super::journal::Queued;
 use super::redo::RedoLog;
 use super::{Manager, State};
+use crate::Mode;
 use crate::layout::HolderId;
 use crate::message::{Body, CommitRequest, Reply, Submission};
-use crate::{KeyRange, Mode};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -28,16 +28,6 @@ impl Manager {
             }
         };
         self.db.within(self.options.tick(), work).await.unwrap_or(Reply::Waiting)
-    }
-
-    /// The same for a node of 0.2, which does not know that answer.
-    pub(super) async fn commit(&self, commit: CommitRequest) -> Reply {
-        let (locks, keys, unread) = (Vec::new(), KeyRange::all(), Vec::new());
-        let submission = Submission { commit, locks, keys, writes_through: false, unread };
-        match self.submit(submission).await {
-            Reply::Waiting => Reply::Interrupted,
-            reply => reply,
-        }
     }
 
     /// Fails the commits that have waited for too long.

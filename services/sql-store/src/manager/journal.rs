@@ -5,8 +5,8 @@
 //! a *redo record* of its rows. Once that is durable the batch is published: its rows join the
 //! [tail](super::redo), its locks are released and its callers get their answers.
 //!
-//! Messages and the ranges to destroy go to their own keys in the same write. So do the rows, until
-//! the [applier](super::applier) has been started.
+//! Messages and the ranges to destroy go to their own keys in the same write. So do the rows of a
+//! store's first commit, after which the [applier](super::applier) is started.
 
 use super::redo::Redo;
 use super::{Manager, State, applier};
@@ -16,7 +16,7 @@ use crate::layout::slots::{self, COMMITS_IN_BATCH, SLOTS, Slot};
 use crate::layout::{self, BATCHES, BUCKET, Field, KeyWrite, TENURE, Tenure};
 use crate::message::{CommitRequest, Reply, Submission};
 use bytes::Bytes;
-use handle::db::{self, ClusterVersion, Version};
+use handle::db::{self, Version};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,7 +101,7 @@ async fn start_applier(manager: &Manager) {
         let state = manager.state();
         !state.applier.is_started && state.applied.timestamp > 0
     };
-    if is_due && manager.db.cluster_version() >= ClusterVersion::V0_3 {
+    if is_due {
         // After an error, the next batch tries again.
         let _ = Box::pin(applier::start(manager)).await;
     }

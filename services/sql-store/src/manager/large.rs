@@ -3,9 +3,12 @@
 
 use super::writer::Replaced;
 use super::{Manager, steps};
-use crate::layout::{Head, RESERVED_STRIDE, Reserved, Staged};
+use crate::layout::{Head, Reserved, Staged};
 use crate::message::CommitRequest;
 use crate::{Error, KeyRange, Options};
+
+/// Reserved timestamps are multiples of this, which keeps those of the smallest transactions apart.
+const RESERVED_STRIDE: u64 = 64;
 
 /// A transaction that has a reserved timestamp.
 pub struct Large {

@@ -36,11 +36,11 @@ mod writer;
 pub use metrics::Metrics;
 pub use queue_watch::QueueWatch;
 
-use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure};
+use crate::layout::{self, BUCKET, Field, HEAD, Head, HolderId, TENURE, Tenure, Unused};
 use crate::lock::Target;
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, NodeState, OnConflict, Reading,
-    Reply, Request, SessionId, previous,
+    Reply, Request, SessionId,
 };
 use crate::signal::Stop;
 use crate::{Error, Mode, Options, Result, Snapshot, locked};
@@ -227,14 +227,12 @@ impl Manager {
             }
             request => (None, None, request),
         };
-        let ignores_tail = reader.is_none() && previous::ignores_tail(&request);
         let reply = match self.stop.or(Box::pin(self.dispatch(request, locks))).await {
             Some(reply) => reply.unwrap_or_else(Reply::failed),
             None => return Reply::Interrupted,
         };
         match reader {
             Some(reader) => self.updated(reader, Some(reply)),
-            None if ignores_tail && self.state().applier.is_started => Reply::WrongVersion,
             None => reply,
         }
     }
@@ -256,8 +254,8 @@ impl Manager {
             return Ok(Reply::Conflict);
         }
         Ok(match request {
-            Request::Published { .. } => {
-                Reply::Published { applied: self.state().applied, written: None }
+            Request::Published(_) => {
+                Reply::Published { applied: self.state().applied, unused: Unused }
             }
             Request::AwaitFeed { sequence, wait_ms } => self.await_feed(sequence, wait_ms).await,
             Request::Lock(request) => self.lock(request).await,
@@ -280,7 +278,7 @@ impl Manager {
                     return Ok(Reply::Lost);
                 };
                 let outcome = holders.lease(&claim, outline, range);
-                Reply::Lock { ticket, applied: *applied, outcome, versions: Vec::new() }
+                Reply::Lock { ticket, applied: *applied, outcome, unused: Unused }
             }
             Request::NameHolder(point) => {
                 Reply::Number(self.state().holders.label_of_holder(point))
@@ -292,7 +290,6 @@ impl Manager {
                 self.change_counter(&claim, name, change)
             }
             Request::Submit(submission) => self.submit(*submission).await,
-            Request::Commit(request) | Request::Reserve(request) => self.commit(request).await,
             Request::Resolve { holder, since } => self.resolve(holder, since).await?,
             Request::Heartbeat(heartbeat) => {
                 let mut state = self.state();
@@ -302,10 +299,6 @@ impl Manager {
                 Reply::Heartbeat { applied: state.applied, horizon }
             }
             Request::Snapshot(_) | Request::Reading(_) => Reply::failed("the requests are nested"),
-            Request::SnapshotWithKeys { .. }
-            | Request::Versions(_)
-            | Request::BeginBatch(_)
-            | Request::FinishBatch { .. } => previous::answer(&request, self.state().applied),
         })
     }
 
@@ -432,8 +425,7 @@ impl Manager {
                         state.holders.cancel(claim.holder, number);
                     }
                     let Some(ticket) = admit(state) else { return Reply::Lost };
-                    let (applied, versions) = (state.applied, Vec::new());
-                    return Reply::Lock { ticket, applied, outcome, versions };
+                    return Reply::Lock { ticket, applied: state.applied, outcome, unused: Unused };
                 }
             };
         if let (LockOutcome::Waiting, OnConflict::Queue { left_ms }) = (&outcome, on_conflict) {
@@ -450,7 +442,7 @@ impl Manager {
         if outcome == LockOutcome::Deadlock {
             self.metrics.deadlocks.add(1);
         }
-        Reply::Lock { ticket, applied: self.state().applied, outcome, versions: Vec::new() }
+        Reply::Lock { ticket, applied: self.state().applied, outcome, unused: Unused }
     }
 
     async fn load_counter(&self, name: &Bytes) -> Result<u64> {

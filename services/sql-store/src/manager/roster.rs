@@ -6,7 +6,7 @@
 //! the next epoch. Restores do not, which revokes everything.
 
 use super::replaced;
-use crate::layout::{BUCKET, Field, TENURE, Tenure, fields};
+use crate::layout::{BUCKET, Field, TENURE, Tenure, Unused, fields};
 use crate::message::Ticket;
 use crate::{Error, Result};
 use handle::db::{Bucket, Database, Transaction};
@@ -23,11 +23,10 @@ pub struct Roster {
     /// The oldest ticket that is valid, for the clients that are not listed.
     floor: Ticket,
     floors: Vec<(u64, Ticket)>,
-    /// Tells a manager of 0.2 that all nodes know provisional versions.
-    is_upgraded: bool,
+    unused: Unused,
 }
 
-fields!(Roster: epoch, floor, floors, is_upgraded);
+fields!(Roster: epoch, floor, floors, unused);
 
 impl Roster {
     /// Call this in the transaction that raises the epoch.
@@ -39,7 +38,7 @@ impl Roster {
                 epoch,
                 floor: Ticket { epoch, serial: 0 },
                 floors: Vec::new(),
-                is_upgraded: true,
+                unused: Unused,
             },
         };
         txn.set(&ELECTIONS, ROSTER, roster.encode());

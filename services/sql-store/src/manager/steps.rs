@@ -13,7 +13,7 @@
 use super::Manager;
 use crate::layout::undo::UndoWriter;
 use crate::layout::{
-    self, BUCKET, DATA, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Version, queue,
+    self, BUCKET, DATA, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Unused, Version, queue,
 };
 use crate::manager::stored_rows::StoredRows;
 use crate::{Error, KeyRange, Result};
@@ -70,7 +70,7 @@ pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -
             messages.iter().for_each(|(key, message)| txn.set(&BUCKET, key, message));
             (recorded..next)
                 .for_each(|chunk| txn.delete(&BUCKET, layout::staged_key(reserved.holder, chunk)));
-            txn.set(&BUCKET, &key, Progress { chunk: next, row: 0 }.encode());
+            txn.set(&BUCKET, &key, Progress { chunk: next, unused: Unused }.encode());
         };
         let written = manager.db.commit_if(&BUCKET, &[(key.clone(), version)], record).await;
         (version, recorded) = (written.map_err(failure)?, next);
@@ -113,9 +113,7 @@ impl Steps<'_> {
     /// Stores the versions that some writes replace, and returns the versions that are still to write.
     async fn save_replaced(&self, writes: &[KeyWrite]) -> Result<Vec<Row>> {
         let (Manager { db, options, .. }, timestamp) = (self.manager, self.reserved.timestamp);
-        // Nodes of 0.2 cannot read blocks.
-        let place = if self.manager.state().applier.is_started { Undo::Block } else { Undo::Key };
-        let (mut undo, mut rows) = (UndoWriter::new(db, options, timestamp, place), Vec::new());
+        let (mut undo, mut rows) = (UndoWriter::new(db, options, timestamp), Vec::new());
         // One buffer for all keys and versions saves four allocations for each row.
         let mut out = Writer::with_capacity(options.chunk_bytes());
         let is_unread = |(key, value): &KeyWrite| {
@@ -138,7 +136,7 @@ impl Steps<'_> {
                 let mut version = Version { timestamp, undo: Undo::None, value: value.clone() };
                 if let Some(old) = old.filter(|_| old_value.is_some() || older != Undo::None) {
                     undo.add(key, old, value.is_none()).await?;
-                    version.undo = place;
+                    version.undo = Undo::Block;
                 }
                 let start = out.len();
                 out.raw(&[DATA]);

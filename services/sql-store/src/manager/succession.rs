@@ -1,9 +1,9 @@
 //! How long a new manager waits until its predecessor has stopped answering from memory.
 //!
-//! Without other knowledge that is [`Options::lease`], which managers of earlier versions use in
-//! full. A manager that has finished its own wait stores a *promise*: its epoch, and the shorter
-//! lease that it uses. When it retires, it stores a lease of zero. A promise counts only for the
-//! very next epoch, so one that is lost or comes late merely makes the wait longer.
+//! Without other knowledge that is [`Options::lease`]. A manager that has finished its own wait
+//! stores a *promise*: its epoch, and the shorter lease that it uses. When it retires, it stores a
+//! lease of zero. A promise counts only for the very next epoch, so one that is lost or comes late
+//! merely makes the wait longer.
 
 use super::Manager;
 use crate::Options;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const PROMISE: &str = "election/sql/promise";
 
-/// The lease that this version uses.
+/// The lease that a manager uses.
 pub fn lease(options: &Options) -> Duration {
     options.lease * 3 / 10
 }

@@ -1,23 +1,18 @@
 //! The calls to the manager. A call on the manager's own node is never encoded.
 
 pub mod nodes;
-pub mod previous;
 
 use crate::layout::batch::Batch;
 use crate::layout::positions::Positions;
 use crate::layout::slots::{self, Summary};
-use crate::layout::{HolderId, KeyWrite, Staged, fields, variants};
+use crate::layout::{HolderId, KeyWrite, Staged, Unused, fields, variants};
 use crate::lock::Target;
 use crate::lock::listing::Listed;
 use crate::lock::spilled::Outline;
-use crate::message::previous::{Admission, BatchRequest, Grant, Newest};
 use crate::{Committed, Mode, Snapshot};
 use base::KeyRange;
 use bytes::Bytes;
 use kit::restore::UNFINISHED_MESSAGE;
-
-/// How every version's answer to a request that it does not know begins.
-const NOT_UNDERSTOOD: &str = "the manager cannot decode the call";
 
 /// The manager's receipt for a holder. A holder that was dropped and created again gets another
 /// one, so a request with a ticket succeeds only if no lock was lost since the ticket was issued.
@@ -57,8 +52,7 @@ pub struct LockRequest {
     pub targets: Vec<Target>,
     pub mode: Mode,
     pub on_conflict: OnConflict,
-    /// Only nodes of 0.2 set it.
-    pub reads: bool,
+    pub unused: Unused,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -178,10 +172,8 @@ pub struct Heartbeat {
 
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// What is published. Nothing keeps that state readable, and `since` is ignored.
-    Published {
-        since: u64,
-    },
+    /// What is published. Nothing keeps that state readable.
+    Published(Unused),
     Snapshot(NodeState),
     Reading(Box<Reading>),
     /// A snapshot, as soon as the feed has this entry or a moment has passed.
@@ -226,21 +218,6 @@ pub enum Request {
         outline: Outline,
         range: KeyRange,
     },
-    // The rest is for clusters with nodes of 0.2.
-    SnapshotWithKeys {
-        since: u64,
-    },
-    Versions(Vec<Bytes>),
-    BeginBatch(BatchRequest),
-    FinishBatch {
-        epoch: u64,
-        timestamp: u64,
-        /// The version of its slot, if it is known to have been written.
-        version: Option<u64>,
-    },
-    Commit(CommitRequest),
-    /// The same as `Commit`.
-    Reserve(CommitRequest),
 }
 
 #[derive(Clone, Debug)]
@@ -258,8 +235,7 @@ pub enum Reply {
     Snapshot(Snapshot),
     Published {
         applied: Snapshot,
-        /// Always `None`.
-        written: Option<Vec<u64>>,
+        unused: Unused,
     },
     /// The answer to a `Snapshot`, or to a `Reading` with that to its request.
     Updated {
@@ -272,8 +248,7 @@ pub enum Reply {
         ticket: Ticket,
         applied: Snapshot,
         outcome: LockOutcome,
-        /// Only managers of 0.2 fill it.
-        versions: Vec<Newest>,
+        unused: Unused,
     },
     Number(Option<u64>),
     Counter {
@@ -293,30 +268,11 @@ pub enum Reply {
         first: Option<(u64, KeyRange)>,
     },
     Locks(Listed),
-    // The rest is for clusters with nodes of 0.2.
-    /// The manager keeps a tail, which the request has not asked for.
-    WrongVersion,
-    /// The cache slots and prefixes of the keys that were written, if they are known.
-    ChangesWithKeys {
-        applied: Snapshot,
-        written: Option<Vec<u64>>,
-        prefixes: Option<Vec<Bytes>>,
-    },
-    Versions(Vec<Newest>),
-    /// There is no grant if no commit is admitted.
-    Batch {
-        admissions: Vec<Admission>,
-        grant: Option<Grant>,
-    },
-    /// The outcomes of a batch's commits.
-    Outcomes(Vec<Committed>),
-    /// The batch will never be written. Its commits keep their locks.
-    Fenced,
 }
 
 fields!(Ticket: epoch, serial);
 fields!(Claim: holder, session, label, ticket);
-fields!(LockRequest: claim, number, targets, mode, on_conflict, reads);
+fields!(LockRequest: claim, number, targets, mode, on_conflict, unused);
 fields!(CommitRequest: claim, requires, body, changes_catalog, destroys, branch);
 fields!(Heartbeat: client, sequence, oldest_snapshot, next_number, holders, cancelled);
 fields!(Submission: commit, locks, keys, writes_through, unread);
@@ -330,26 +286,23 @@ variants!(LockOutcome: 0 Granted { skipped }, 1 Waiting, 2 Refused, 3 Deadlock);
 variants!(CounterChange: 0 Add(count), 1 Raise(last), 2 Set(last));
 variants!(Body: 0 Inline { writes, events }, 1 Staged(staged));
 variants!(Request:
-    0 Published { since }, 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
+    0 Published(unused), 1 AwaitFeed { sequence, wait_ms }, 2 Lock(request), 3 Release(claim),
     4 NameHolder(name), 5 ReadCounter(name), 6 ChangeCounter { claim, name, change },
-    7 Commit(request), 8 Resolve { holder, since }, 9 Heartbeat(heartbeat), 10 Versions(keys),
-    11 FindWriter { session, ranges, backward }, 12 ListLocks, 13 SnapshotWithKeys { since },
-    14 BeginBatch(request), 15 FinishBatch { epoch, timestamp, version }, 16 Reserve(request),
-    18 Spill { claim, outline }, 19 Snapshot(reader), 20 Reading(reading),
-    21 Submit(submission), 22 Lease { claim, outline, range });
+    8 Resolve { holder, since }, 9 Heartbeat(heartbeat),
+    11 FindWriter { session, ranges, backward }, 12 ListLocks, 18 Spill { claim, outline },
+    19 Snapshot(reader), 20 Reading(reading), 21 Submit(submission),
+    22 Lease { claim, outline, range });
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
-    7 Lock { ticket, applied, outcome, versions }, 8 Number(number), 9 Counter { ticket, before },
+    7 Lock { ticket, applied, outcome, unused }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
-    13 Published { applied, written }, 14 Versions(versions), 15 Writer { timestamp, first },
-    16 Locks(listed), 17 ChangesWithKeys { applied, written, prefixes },
-    18 Batch { admissions, grant }, 19 Outcomes(outcomes), 20 Fenced,
-    22 Updated { update, reply }, 23 Conflict, 24 WrongVersion);
+    13 Published { applied, unused }, 15 Writer { timestamp, first }, 16 Locks(listed),
+    22 Updated { update, reply }, 23 Conflict);
 
 impl Request {
     /// Whether it must not be sent again after it may have arrived.
     pub fn is_commit(&self) -> bool {
-        matches!(self, Request::Submit(_) | Request::Commit(_) | Request::Reserve(_))
+        matches!(self, Request::Submit(_))
     }
 }
 
@@ -391,7 +344,6 @@ impl CommitRequest {
         }
         if !events.is_empty() {
             batch.set(slots::events_key(timestamp), &Bytes::from(events));
-            batch.created.push(slots::events_key(timestamp));
         }
         (rows, summaries)
     }
@@ -416,15 +368,7 @@ impl Reply {
         Reply::Failed(why.to_string().into())
     }
 
-    pub fn not_understood(error: &base::codec::DecodeError) -> Reply {
-        Reply::failed(format!("{NOT_UNDERSTOOD}: {error}"))
-    }
-
-    pub fn is_not_understood(&self) -> bool {
-        matches!(self, Reply::Failed(why) if why.starts_with(NOT_UNDERSTOOD.as_bytes()))
-    }
-
-    /// How [`crate::Error::Restoring`] is sent. Nodes of earlier versions recognize it by its text.
+    /// How [`crate::Error::Restoring`] is sent. Nodes recognize it by its text.
     pub fn restoring() -> Reply {
         Reply::failed(UNFINISHED_MESSAGE)
     }

@@ -18,8 +18,6 @@ pub enum NodeRequest {
     Identify,
     /// The manager of this epoch takes over. Answered with a [`Report`].
     Report { epoch: u64 },
-    /// The same as `Identify`. A manager of 0.2 asks this before it opens the slots.
-    KnowsSlots,
     /// Answered with a spilled lock of a holder for each target that conflicts with any.
     Conflicts { holder: HolderId, targets: Vec<Target>, mode: Mode, backward: bool },
 }
@@ -28,8 +26,7 @@ pub enum NodeRequest {
 pub struct Report {
     pub client: u64,
     pub holders: Vec<Reported>,
-    /// By the numbers of those holders. A manager that does not know spilled locks cannot decode a
-    /// report that has any.
+    /// By the numbers of those holders.
     pub outlines: Vec<(u64, Outline)>,
 }
 
@@ -43,8 +40,7 @@ pub struct Reported {
     pub commit_since: Option<u64>,
 }
 
-variants!(NodeRequest: 0 Identify, 1 Report { epoch }, 2 KnowsSlots,
-    3 Conflicts { holder, targets, mode, backward });
+variants!(NodeRequest: 0 Identify, 1 Report { epoch }, 3 Conflicts { holder, targets, mode, backward });
 fields!(Report: client, holders; outlines: Vec<(u64, Outline)>);
 fields!(Reported: claim, age, locks, counters, commit_since);
 

@@ -28,9 +28,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn start(is_upgrading: bool) -> Cluster {
+    async fn start() -> Cluster {
         let (shards, network) = (Arc::new(Sharded::new(Memory::new(world()))), Network::default());
-        shards.state().is_upgrading = is_upgrading;
         let processes = [(); 3].map(|()| Process::new(world()));
         let metrics: [Registry; 3] = Default::default();
         let options = Options { tail_bytes: TAIL_BYTES, step_bytes: 4_000, ..Options::default() };
@@ -58,7 +57,7 @@ impl Cluster {
 #[test]
 fn only_the_last_version_of_a_key_is_written_and_no_undo_key() {
     run(async {
-        let cluster = Cluster::start(false).await;
+        let cluster = Cluster::start().await;
         let written = || metric(&cluster.metrics[0], "underpin_sql_written_keys_total");
         for round in 0..100 {
             set(&cluster.stores[1], "k", Some(&round.to_string())).await;
@@ -79,7 +78,7 @@ fn only_the_last_version_of_a_key_is_written_and_no_undo_key() {
 #[test]
 fn a_long_snapshot_stays_whole_and_does_not_overfill_the_tail() {
     run(async {
-        let cluster = Cluster::start(false).await;
+        let cluster = Cluster::start().await;
         let [_, writer, other] = &cluster.stores;
         for key in 0..10 {
             set(writer, &format!("k{key}"), Some("old")).await;
@@ -103,7 +102,7 @@ fn a_long_snapshot_stays_whole_and_does_not_overfill_the_tail() {
 #[test]
 fn an_idle_node_that_has_run_a_fragment_does_not_hold_the_applier_back() {
     run(async {
-        let cluster = Cluster::start(false).await;
+        let cluster = Cluster::start().await;
         let [reader, idle, _] = &cluster.stores;
         idle.serve_fragments(|_, _, answer| async { Some(Step { answer, resume: None }) });
         reader.place(vec![Shard { keys: KeyRange::all(), leader: Some(2) }]);
@@ -127,7 +126,7 @@ fn an_idle_node_that_has_run_a_fragment_does_not_hold_the_applier_back() {
 #[test]
 fn a_node_that_misses_a_takeover_holds_the_applier_back_only_until_it_answers() {
     run(async {
-        let cluster = Cluster::start(false).await;
+        let cluster = Cluster::start().await;
         let [first, second, _] = &cluster.stores;
         cluster.processes[2].pause(15 * SECOND);
         first.stop();
@@ -143,7 +142,7 @@ fn a_node_that_misses_a_takeover_holds_the_applier_back_only_until_it_answers() 
 fn a_reader_that_pauses_at_any_step_sees_a_whole_snapshot() {
     for steps in 0..12 {
         run_seed(steps, async move {
-            let cluster = Cluster::start(false).await;
+            let cluster = Cluster::start().await;
             let [writer, _, reader] = cluster.stores.clone();
             let write = async |value: &str| {
                 let txn = writer.begin(RepeatableRead);
@@ -167,7 +166,7 @@ fn a_reader_that_pauses_at_any_step_sees_a_whole_snapshot() {
 #[test]
 fn a_shard_that_is_down_holds_back_only_its_own_writers() {
     run(async {
-        let cluster = Cluster::start(false).await;
+        let cluster = Cluster::start().await;
         let [first, writer, _] = &cluster.stores;
         cluster.shards.state().splits = vec![b("db"), b("dc")];
         cluster.shards.state().down = Some(KeyRange::of_prefix(b"db"));
@@ -207,7 +206,7 @@ fn the_late_write_of_a_replaced_applier_brings_no_key_back() {
     // After the last split, the successor has no key for the shard that keeps the old fence.
     for splits in [vec![], vec![b("dj")], vec![b("de")]] {
         run(async move {
-            let cluster = Cluster::start(false).await;
+            let cluster = Cluster::start().await;
             let [first, writer, _] = &cluster.stores;
             cluster.shards.state().holds = Some(b("dk"));
             set(writer, "k", Some("old")).await;
@@ -222,25 +221,4 @@ fn the_late_write_of_a_replaced_applier_brings_no_key_back() {
             assert_eq!(all(&writer.begin(RepeatableRead)).await, []);
         });
     }
-}
-
-#[test]
-fn commits_write_their_rows_themselves_until_the_upgrade_is_finalized() {
-    run(async {
-        let cluster = Cluster::start(true).await;
-        let [_, writer, other] = &cluster.stores;
-        set(writer, "k", Some("1")).await;
-        let reader = other.begin(RepeatableRead);
-        reader.snapshot().await.unwrap();
-        set(writer, "k", Some("2")).await;
-        assert_eq!(cluster.stored("duw").await, 1 + 1 + 64);
-        cluster.shards.state().is_upgrading = false;
-        set(writer, "k", Some("3")).await;
-        assert_eq!(cluster.stored("duw").await, 1 + 1 + 64 + 1, "it has left a redo record");
-        sleep(MINUTE).await;
-        assert_eq!(
-            [get(&reader, "k").await, cluster.newest("k").await],
-            [Some(b("1")), Some(b("3"))]
-        );
-    });
 }

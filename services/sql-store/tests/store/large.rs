@@ -27,12 +27,12 @@ fn slow_database() -> Database {
 
 async fn open(options: Options) -> Store {
     let store = Store::new(slow_database(), None, options, &Default::default());
-    leave_first_format(&store).await;
+    start_applier(&store).await;
     store
 }
 
-/// A store writes only what 0.2 can read until its second small commit.
-async fn leave_first_format(store: &Store) {
+/// A store has no applier until its second small commit.
+async fn start_applier(store: &Store) {
     for _ in 0..2 {
         let txn = store.begin(RepeatableRead);
         txn.delete(b("small/0000")).unwrap();
@@ -219,7 +219,7 @@ async fn start_nodes(options: Options) -> (Network, Vec<(Store, Process, u64)>) 
         let peers = Some(Peers::new(transport, "sql"));
         (Store::new(db, peers, options.clone(), &Default::default()), process, id)
     }));
-    leave_first_format(&nodes[0].0).await;
+    start_applier(&nodes[0].0).await;
     nodes.sort_by_key(|(store, ..)| !store.is_manager());
     (network, nodes)
 }

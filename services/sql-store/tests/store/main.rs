@@ -8,6 +8,7 @@ mod failover;
 mod faults;
 mod isolation;
 mod large;
+mod old_layouts;
 mod ranges;
 mod shards;
 mod spilled;

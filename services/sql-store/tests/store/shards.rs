@@ -4,8 +4,8 @@ use bytes::Bytes;
 use handle::Later;
 use handle::db::log::LogBackend;
 use handle::db::{
-    Backend, Bucket, Changes, ClusterVersion, Commit, Error, Memory, Page, Position, Shard,
-    Version, Versioned, Write,
+    Backend, Bucket, Changes, Commit, Error, Memory, Page, Position, Shard, Version, Versioned,
+    Write,
 };
 use std::future::{pending, ready};
 use std::sync::{Mutex, MutexGuard};
@@ -26,7 +26,6 @@ pub struct State {
     /// The next conditional write of this key gets no answer, and waits in `held`.
     pub holds: Option<Bytes>,
     pub held: Option<Later<Result<Version, Error>>>,
-    pub is_upgrading: bool,
 }
 
 impl Sharded {
@@ -147,10 +146,6 @@ impl Backend for Sharded {
 
     fn time(&self, time: Duration) -> Later<Result<Duration, Error>> {
         self.memory.time(time)
-    }
-
-    fn cluster_version(&self) -> ClusterVersion {
-        if self.state().is_upgrading { ClusterVersion::PREVIOUS } else { ClusterVersion::LATEST }
     }
 
     fn logs(&self) -> &dyn LogBackend {

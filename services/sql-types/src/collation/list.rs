@@ -24,13 +24,6 @@ macro_rules! collations {
     };
 }
 
-impl Collation {
-    /// Whether release 0.2 lacks it, and so cannot read a definition that has it.
-    pub fn is_since_0_3(self) -> bool {
-        self as u8 > Collation::Gb18030Unicode520Ci as u8
-    }
-}
-
 collations! {
     Utf8mb4AiCi = 255, "utf8mb4_0900_ai_ci", Utf8mb4, Uca900(1);
     Utf8mb4AsCi = 305, "utf8mb4_0900_as_ci", Utf8mb4, Uca900(2);

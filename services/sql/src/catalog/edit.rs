@@ -2,11 +2,10 @@
 
 use super::stored::{self, GENERATION, Key, LOG_LENGTH, Record};
 use super::{Cache, Catalog, StoredTable};
-use kit::ClusterVersion;
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_store::{Locked, Mode, Store, Transaction, Wait};
-use sql_types::{Collation, Error, Result};
+use sql_types::{Error, Result};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -20,7 +19,6 @@ pub struct Edit {
     catalog: Catalog,
     changed: BTreeSet<Key>,
     only_removes: bool,
-    cluster_version: ClusterVersion,
 }
 
 impl Edit {
@@ -47,9 +45,8 @@ impl Edit {
             return Err(Error::deadlock());
         }
         catalog.generation += 1;
-        let cluster_version = store.database().cluster_version();
         let (txn, changed) = (txn.clone(), BTreeSet::new());
-        Ok(Edit { txn, catalog, changed, only_removes: true, cluster_version })
+        Ok(Edit { txn, catalog, changed, only_removes: true })
     }
 
     pub fn catalog(&self) -> &Catalog {
@@ -61,11 +58,8 @@ impl Edit {
     }
 
     pub fn put(&mut self, record: Record) -> Result<()> {
-        let (key, encoded) = (record.key(), record.encode());
-        if self.cluster_version < ClusterVersion::V0_3 {
-            check_collations(&String::from_utf8_lossy(&encoded))?;
-        }
-        self.txn.put(key.bytes(), encoded).map_err(store_error)?;
+        let key = record.key();
+        self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;
         self.catalog.apply(&key, Some(record))?;
         self.only_removes = false;
         self.changed.insert(key);
@@ -105,18 +99,5 @@ impl Edit {
         }
         txn.change_catalog();
         txn.commit().await.map(drop).map_err(store_error)
-    }
-}
-
-/// Fails if an entry names a collation that release 0.2 lacks, as a value or within an expression.
-fn check_collations(entry: &str) -> Result<()> {
-    let is_named =
-        |it: &&Collation| entry.contains(&format!("\"{it:?}\"")) || entry.contains(it.name());
-    match Collation::ALL.iter().filter(|it| it.is_since_0_3()).find(is_named) {
-        Some(new) => Err(Error::unsupported(format!(
-            "the collation {} in a definition until the upgrade to 0.3 is finalized",
-            new.name()
-        ))),
-        None => Ok(()),
     }
 }

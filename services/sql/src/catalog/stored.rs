@@ -12,11 +12,9 @@
 //!
 //! Numbers in keys are big-endian. A value is a format byte followed by JSON.
 //!
-//! The entry of a table has format 2 during its [`Rebuild`]. A node that does not know rebuilds
-//! refuses that format, so it cannot write the table without keeping its change log. The entry of a
-//! stored program has format 4, so that no node of an earlier release writes past a trigger. For the same
-//! reason, it has format 3 if the table has partitions or a FULLTEXT index. An entry with a spatial
-//! type has format 5, because an earlier release would take that type for a LONGBLOB.
+//! The entry of a table has format 2 during its [`Rebuild`], and format 3 if the table has partitions
+//! or a FULLTEXT index. That of a stored program has format 4, and one with a spatial type format 5.
+//! A node refuses a format that it does not know, so it writes no table that it would misread.
 
 use super::programs::{ProgramKey, StoredProgram};
 use crate::access::Definer;

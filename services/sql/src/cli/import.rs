@@ -104,9 +104,7 @@ impl Import<'_> {
         let (mut fatal, follows) = (Vec::new(), self.follows || self.only_checks);
         let mut is_uncertain = false;
         for finding in cluster.rows("CHECK REPLICATION SOURCE")? {
-            // An older node names no effect.
-            let (kind, name) = (&finding["Kind"], &finding["Name"]);
-            let effect = finding.get("Effect").cloned().unwrap_or_else(|| format!("{kind} {name}"));
+            let (kind, effect) = (&finding["Kind"], finding["Effect"].clone());
             match kind.as_str() {
                 "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" if !follows => {}
                 "SETTING" | "DATABASE" | "FILTER" => fatal.push(effect),

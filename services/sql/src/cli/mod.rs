@@ -173,18 +173,10 @@ impl Shell<'_> {
         let (http, text) = (self.remote.session()?, bytes::Bytes::from(text));
         let request = Request::post(format!("/v1/sql/bytes{query}"))
             .header(header::CONTENT_TYPE, "application/octet-stream")
-            .body(text.clone())
+            .body(text)
             .expect("the query is escaped");
         let (head, body) = http.send(request, self.extra_time)?.into_parts();
-        if !matches!(head.status.as_u16(), 404 | 405) {
-            return Ok(Response { status: head.status.as_u16(), body: body.into() });
-        }
-        // An older node takes only JSON.
-        let sql = str::from_utf8(&text).map_err(|_| {
-            Failed::new(Exit::No, "the statement is not UTF-8").help("upgrade the node")
-        })?;
-        let body = json!({"sql": sql, "database": database, "session": session, "keep": true});
-        http.json("POST", "/v1/sql", Some(&body), self.extra_time)
+        Ok(Response { status: head.status.as_u16(), body: body.into() })
     }
 
     fn show(&self, answer: &Value) -> Result<(), Failed> {

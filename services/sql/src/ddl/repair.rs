@@ -89,7 +89,8 @@ fn needed(catalog: &Catalog) -> Vec<Repair> {
 }
 
 async fn repair_all(engine: &Arc<Engine>) -> Result<()> {
-    while engine.context.cluster_version() < ClusterVersion::V0_3 {
+    // The previous release may have another evaluator, and the cluster can still go back to it.
+    while engine.context.cluster_version() < ClusterVersion::LATEST {
         sleep(POLL).await;
     }
     let owner = engine.store.session();

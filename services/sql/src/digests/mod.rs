@@ -54,7 +54,6 @@ pub struct Execution<'a> {
 
 /// What is added up.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Counts {
     pub errors: u64,
     pub warnings: u64,
@@ -67,7 +66,6 @@ pub struct Counts {
 
 /// The statements of one shape in one database. Durations are in nanoseconds.
 #[derive(Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Sums {
     pub database: Option<String>,
     pub digest: Option<String>,
@@ -157,7 +155,6 @@ impl Digests {
         (sums, missing)
     }
 
-    /// A node of an earlier release fails the call.
     async fn call(&self, node: u64, request: &Request) -> Option<Vec<Sums>> {
         let request = Bytes::from(serde_json::to_vec(request).ok()?);
         serde_json::from_slice(&self.peers.call(node, request, CALL_TIMEOUT).await.ok()?).ok()

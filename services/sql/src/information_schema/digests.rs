@@ -45,7 +45,7 @@ fn own_name() -> TableName {
 }
 
 fn warning(node: u64, result: &str) -> Error {
-    Error::new(1105, format!("Node {node} is down or of an earlier version, so {result}"))
+    Error::new(1105, format!("Node {node} does not answer, so {result}"))
 }
 
 /// The columns for what is not measured are 0.

@@ -34,7 +34,6 @@ pub async fn await_others(users: &Users, user: &str) {
     let (peers, user) = (&users.context.peers().named(SERVICE), &Bytes::from(user.to_owned()));
     let await_node = |node: u64| async move {
         let mut backoff = base::Backoff::new(Duration::from_millis(1), PATIENCE);
-        // A node of an earlier version fails the call.
         while let Ok(theirs) = peers.call(node, user.clone(), PATIENCE).await
             && theirs != digest(users, user).await
         {

@@ -10,7 +10,7 @@ use crate::engine::Engine;
 use crate::session::Session;
 use crate::users::Account;
 use kit::quota::{Exceeded, Limit};
-use kit::{Caller, ClusterVersion, Connection, Credentials, Denied};
+use kit::{Caller, Connection, Credentials, Denied};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Charset, Collation, Error, Result};
 use std::sync::Arc;
@@ -68,9 +68,7 @@ pub async fn open_session(
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
     session.binlog.client_program = login.program.clone();
-    let collation = client_collation(login.collation_id)?;
-    let is_storable = engine.context.cluster_version() >= ClusterVersion::V0_3;
-    session.variables.set_names(if is_storable { collation } else { known_to_0_2(collation) });
+    session.variables.set_names(client_collation(login.collation_id)?);
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;
     }
@@ -180,18 +178,6 @@ fn client_collation(id: u16) -> Result<Collation> {
         _ => Charset::Utf8mb4,
     };
     Ok(charset.default_collation())
-}
-
-/// Definitions store the connection's collation, so during an upgrade a session gets the one that
-/// release 0.2 gave it.
-fn known_to_0_2(collation: Collation) -> Collation {
-    match collation.charset() {
-        _ if !collation.is_since_0_3() => collation,
-        Charset::Latin1 => Collation::Latin1SwedishCi,
-        Charset::Utf8mb3 => Collation::Utf8mb3UnicodeCi,
-        Charset::Utf8mb4 => Collation::Utf8mb4UnicodeCi,
-        _ => collation,
-    }
 }
 
 #[cfg(test)]

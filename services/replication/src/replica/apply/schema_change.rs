@@ -85,7 +85,7 @@ impl SchemaChange<'_> {
             return Err(error);
         } else if is_view {
             return self.leave_out_views(query, &tables, &error).await;
-        } else if let Some(reason) = self.replica.why_not_copyable(self.config) {
+        } else if let Some(reason) = Replica::why_not_copyable(self.config) {
             let message = format!("{}; the table cannot be copied: {reason}", error.message);
             return Err(Error::new(error.code, message));
         }

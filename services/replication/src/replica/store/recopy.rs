@@ -20,7 +20,6 @@ use crate::replica::client::filter::Filter;
 use crate::replica::client::position::place;
 use crate::{COPY_PREFIX, Identity, database_error};
 use bytes::Bytes;
-use kit::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_query::store_error;
@@ -200,7 +199,7 @@ impl Replica {
     /// `COPY TABLE`: has tables copied again as soon as the replica runs.
     pub async fn copy_again(&self, names: Vec<TableName>) -> Result<()> {
         let config = self.config().await?.ok_or_else(no_source)?;
-        if let Some(reason) = self.why_not_copyable(&config) {
+        if let Some(reason) = Self::why_not_copyable(&config) {
             return Err(Error::new(1872, format!("No table can be copied: {reason}")));
         }
         let mut connection = catalog::connect(&config.source).await?;
@@ -253,15 +252,11 @@ impl Replica {
     }
 
     /// Why the applier must stop where it would have a table copied.
-    pub(crate) fn why_not_copyable(&self, config: &Config) -> Option<&'static str> {
+    pub(crate) fn why_not_copyable(config: &Config) -> Option<&'static str> {
         if config.source.host.is_empty() {
             Some("there is no source")
-        } else if config.import_filter.is_some() {
-            Some("an import is under way")
         } else {
-            // The applier of an earlier release would apply the events of such a table.
-            (self.db.cluster_version() < ClusterVersion::V0_3)
-                .then_some("that needs a finalized upgrade")
+            config.import_filter.is_some().then_some("an import is under way")
         }
     }
 

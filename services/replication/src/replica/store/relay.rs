@@ -20,8 +20,7 @@ use sql_types::{Error, Result};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const PREFIX: &[u8] = b"relay/";
-/// Begins a transaction that has pieces. Earlier versions take it for an unknown kind of GTID, and
-/// so they stop before they apply any of it.
+/// Begins a transaction that has pieces. It is no kind of GTID.
 const HAS_PIECES: u8 = 3;
 
 /// One transaction of the source. Without events, it only moves the position.

@@ -213,11 +213,8 @@ impl Extraction {
     /// Has the cluster accept the saved definitions that would stop a MySQL replica.
     fn announce(&mut self) -> Result<(), Failed> {
         match self.live.run("SET underpin_restoring = ON") {
-            // An earlier version lacks the variable, and accepts them anyway. A user who may not set
-            // it gets an error for each of them.
-            Err(failed) if !["1193 ", "1227 "].iter().any(|it| failed.what.starts_with(it)) => {
-                Err(failed)
-            }
+            // A user who may not set it gets an error for each of them.
+            Err(failed) if !failed.what.starts_with("1227 ") => Err(failed),
             _ => Ok(()),
         }
     }

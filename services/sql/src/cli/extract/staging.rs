@@ -67,27 +67,10 @@ impl Extraction {
             return self.fill(table, &given, existing);
         }
         // Stored generated values may depend on the time zones of the sessions that wrote them.
-        match self.live.run("SET underpin_keep_generated = ON") {
-            Ok(_) => {
-                let rows = self.fill(table, &stored, existing);
-                let reset = self.live.run("SET underpin_keep_generated = OFF");
-                return rows.and_then(|rows| reset.map(|_| rows));
-            }
-            Err(failed) if failed.what.starts_with("1193 ") => {}
-            Err(failed) => return Err(failed),
-        }
-        let rows = self.fill(table, &given, existing)?;
-        if !self.has_same(table, &stored)? {
-            let what = format!(
-                "a node of an earlier version gives the generated columns of {} other values than \
-                 the saved ones",
-                table.name
-            );
-            return Err(
-                Failed::new(Exit::Conflict, what).help("upgrade it, and repeat the restore")
-            );
-        }
-        Ok(rows)
+        self.live.run("SET underpin_keep_generated = ON")?;
+        let rows = self.fill(table, &stored, existing);
+        let reset = self.live.run("SET underpin_keep_generated = OFF");
+        rows.and_then(|rows| reset.map(|_| rows))
     }
 
     fn fill(
