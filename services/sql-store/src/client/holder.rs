@@ -65,6 +65,17 @@ impl Holder {
         locked(&self.state).spilled.is_none()
     }
 
+    /// Its locks, if they are only shared ones on names, and another holder of those could take its
+    /// place.
+    pub fn replaceable_names(&self) -> Option<Vec<Target>> {
+        let state = locked(&self.state);
+        let has_more = state.locks.guards_data
+            || !state.counters.is_empty()
+            || state.deferred.is_some()
+            || self.keeps_locks_in_memory.load(Relaxed);
+        (!has_more).then(|| state.locks.iter().map(|(name, _)| name).collect())
+    }
+
     /// Has it ask for a [`Lease`] on the keys with a prefix, whenever it spills its locks.
     pub fn expect_locks(&self, prefix: &[u8]) {
         *locked(&self.expected) = Some(layout::data_key(prefix));

@@ -329,7 +329,7 @@ impl Transaction {
         self.state().unread.push(range);
     }
 
-    /// Locks a name until the transaction ends: a metadata lock.
+    /// Locks a name until the transaction ends or unlocks it: a metadata lock.
     pub async fn lock_name(&self, name: &[u8], mode: Mode, wait: Wait) -> Result<()> {
         self.lock_names(&[name], mode, wait).await
     }
@@ -338,6 +338,40 @@ impl Transaction {
     pub async fn lock_names(&self, names: &[&[u8]], mode: Mode, wait: Wait) -> Result<()> {
         let targets = names.iter().map(|name| Target::name(name)).collect();
         self.lock_targets(targets, mode, wait.without_skip()).await.map(drop)
+    }
+
+    /// Releases shared locks on names, unless it has written, locked a key or changed a counter. Any of
+    /// those may rest on such a lock. After a failure it has all the locks that it had before.
+    ///
+    /// A new holder takes the other names, and then the old one ends. So no holder ever loses a part
+    /// of its locks, and neither a late message nor a new manager can take one away that is needed.
+    pub fn unlock_names<'a>(&'a self, names: &'a [&[u8]]) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let old = {
+                let state = self.open()?;
+                state.holder.clone().filter(|_| state.buffer.is_empty())
+            };
+            let Some((mut kept, old)) = old.and_then(|it| Some((it.replaceable_names()?, it)))
+            else {
+                return Ok(());
+            };
+            let (count, released) = (kept.len(), names.iter().map(|name| Target::name(name)));
+            let released = Vec::from_iter(released);
+            kept.retain(|name| !released.contains(name));
+            if kept.len() == count {
+                return Ok(());
+            }
+            let new = self.0.session.new_holder();
+            if !kept.is_empty() {
+                // The session holds them, so this passes the requests that wait.
+                new.lock(&kept, Mode::Shared, Wait::No).await?;
+                // They must not have been free in between.
+                Box::pin(old.check()).await?;
+            }
+            self.open()?.holder = Some(new.into());
+            Box::pin(old.abandon()).await;
+            Ok(())
+        })
     }
 
     /// Saves requests in a transaction that can be run again at little cost. Call it first of all.

@@ -5,6 +5,7 @@
 
 use super::replication::source_link::Link;
 use super::{Session, xa};
+use crate::catalog::metadata_lock;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Transfer};
 use crate::syntax::{Control, Maintenance, Statement};
@@ -13,9 +14,9 @@ use sql_query::schema::TableName;
 use sql_query::{is_about_one_row, store_error};
 use sql_store::{Isolation, Savepoint, Transaction};
 use sql_types::{Error, Result};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-type Savepoints = Vec<(String, Savepoint)>;
+type Savepoints = Vec<NamedSavepoint>;
 
 pub struct Transactions {
     store: sql_store::Session,
@@ -49,6 +50,14 @@ enum Parts {
     Since(Savepoint),
 }
 
+/// What SAVEPOINT has noted.
+struct NamedSavepoint {
+    name: String,
+    writes: Savepoint,
+    /// How many tables the open transaction had locked.
+    tables: usize,
+}
+
 /// A transaction that outlasts its statement.
 struct Open {
     /// Whether a statement has begun it explicitly or has used a table in it. MySQL has no
@@ -59,8 +68,8 @@ struct Open {
     txn: Transaction,
     read_only: bool,
     savepoints: Savepoints,
-    /// The tables whose metadata locks it holds.
-    tables: BTreeSet<TableName>,
+    /// The tables whose metadata locks it holds, each with the number of those that it locked before.
+    tables: BTreeMap<TableName, usize>,
 }
 
 /// The transaction of the statement within which a stored function or a trigger runs.
@@ -153,17 +162,19 @@ impl Transactions {
         self.next_isolation = self.next_isolation.or(requested.0);
         self.next_read_only = self.next_read_only.or(requested.1);
         let open = self.begin(variables, None);
-        let start = open.txn.savepoint();
-        open.savepoints = savepoints.into_iter().map(|(name, _)| (name, start)).collect();
+        let writes = open.txn.savepoint();
+        let at_start = |NamedSavepoint { name, .. }| NamedSavepoint { name, writes, tables: 0 };
+        open.savepoints = savepoints.into_iter().map(at_start).collect();
     }
 
     pub fn holds(&self, table: &TableName) -> bool {
-        self.open.as_ref().is_some_and(|open| open.tables.contains(table))
+        self.open.as_ref().is_some_and(|open| open.tables.contains_key(table))
     }
 
     pub fn note_held(&mut self, table: &TableName) {
         if let Some(open) = &mut self.open {
-            open.tables.insert(table.clone());
+            let before = open.tables.len();
+            open.tables.entry(table.clone()).or_insert(before);
         }
     }
 
@@ -393,8 +404,19 @@ impl Transactions {
             txn,
             read_only,
             savepoints: Vec::new(),
-            tables: BTreeSet::new(),
+            tables: BTreeMap::new(),
         })
+    }
+
+    /// Releases the metadata locks of all but the first tables. As in MySQL, a transaction that has
+    /// locked any row keeps them. So does a function or a trigger, whose statement still runs.
+    async fn release_tables_after(&mut self, kept: usize) {
+        let Some(open) = self.open.as_mut().filter(|_| self.nested.is_none()) else { return };
+        // A lock that stays is found by the next statement that asks for it.
+        let later = open.tables.extract_if(.., |_, before| *before >= kept);
+        let locks = Vec::from_iter(later.map(|(name, _)| metadata_lock(&name)));
+        // After an error, the locks end with the transaction.
+        let _ = open.txn.unlock_names(&Vec::from_iter(locks.iter().map(Vec::as_slice))).await;
     }
 
     /// The transaction with the savepoints that the running statement sees.
@@ -406,7 +428,7 @@ impl Transactions {
     /// The same with the position of a savepoint.
     fn find(&mut self, name: &str) -> Result<(&Transaction, &mut Savepoints, usize)> {
         let found = self.savepoints().and_then(|(txn, all)| {
-            let position = all.iter().rposition(|(known, _)| known == name)?;
+            let position = all.iter().rposition(|known| known.name == name)?;
             Some((txn, all, position))
         });
         found.ok_or_else(|| Error::new(1305, format!("SAVEPOINT {name} does not exist")))
@@ -508,15 +530,18 @@ pub async fn control(session: &mut Session, control: &Control) -> Result<()> {
             if transactions.savepoints().is_none() && !variables.autocommit {
                 transactions.begin(variables, None);
             }
+            let tables = transactions.open.as_ref().map_or(0, |open| open.tables.len());
             if let Some((txn, all)) = transactions.savepoints() {
-                all.retain(|(known, _)| known != name);
-                all.push((name.clone(), txn.savepoint()));
+                all.retain(|known| known.name != *name);
+                all.push(NamedSavepoint { name: name.clone(), writes: txn.savepoint(), tables });
             }
         }
         Control::RollbackTo(name) => {
             let (txn, all, position) = transactions.find(name)?;
             all.truncate(position + 1);
-            txn.rollback_to(all[position].1);
+            let NamedSavepoint { writes, tables, .. } = all[position];
+            txn.rollback_to(writes);
+            Box::pin(transactions.release_tables_after(tables)).await;
         }
         Control::Release(name) => {
             let (_, all, position) = transactions.find(name)?;

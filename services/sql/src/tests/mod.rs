@@ -9,6 +9,7 @@ mod lost_locks;
 mod planning;
 mod rebuilds;
 mod replica_control;
+mod savepoints;
 mod staleness;
 mod statement_events;
 mod views;
