@@ -7,8 +7,8 @@ use std::time::Duration;
 /// How a store behaves. All nodes must have the same `lease` and `client_timeout`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The longest that a manager answers from memory after it has seen that it is
-    /// still the manager. Its successor waits this long unless it knows better. Default 1 s.
+    /// The longest that a manager answers from memory after it has seen that it is still the
+    /// manager. Its successor waits this long unless it knows better. Default 1 s.
     pub lease: Duration,
     /// How long the locks of a silent node are kept. Nodes send ten heartbeats in
     /// this time. Default 10 s, which outlasts a busy node's pauses.

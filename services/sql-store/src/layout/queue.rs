@@ -161,11 +161,6 @@ pub(crate) fn is_message(key: &[u8]) -> bool {
     key.starts_with(PREFIX)
 }
 
-/// The queue of a transaction's write, if that is a message.
-pub(crate) fn name_in(key: &[u8]) -> Option<&[u8]> {
-    Some(key.strip_prefix(PREFIX)?.split_last_chunk::<8>()?.0)
-}
-
 /// The queue and the stored key of a transaction's write, if that is a message.
 pub(crate) fn place(key: &[u8], timestamp: u64, commit: u64) -> Option<(Bytes, Bytes)> {
     let (queue, index) = key.strip_prefix(PREFIX)?.split_last_chunk()?;
