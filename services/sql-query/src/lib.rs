@@ -12,6 +12,7 @@
 //! | `bind` | resolves names, checks privileges, assigns types, and has each subquery planned |
 //! | `exec`, [`statistics`] | pull rows through the tree, and sample tables |
 //! | `write`, `dml` | change rows and index entries, and bind the statements that do so |
+//! | `orphans` | finds the rows that lack the parent of a foreign key |
 //! | `statement`, [`partition`] | are the entry points, with EXPLAIN |
 //!
 //! A new **function** is one entry in a table of `sql_types` (`src/functions`). It needs this crate
@@ -40,6 +41,7 @@ mod indexed;
 mod ir;
 pub mod layout;
 pub mod narrow;
+mod orphans;
 pub mod partition;
 mod plan;
 mod programs;
@@ -63,6 +65,7 @@ pub use bind::{BoundCall, expand_stored_view, expand_view, native_name, restate_
 pub use errors::store_error;
 pub use exec::{Spool, Spooled, serve_fragments};
 pub use indexed::has_offset;
+pub use orphans::{Orphans, find_orphans};
 pub use programs::{
     Program, Programs, StoredCall, StoredFunction, Timing, Trigger, TriggerEvent, TriggerRows,
     is_about_one_row, store_local, table_in_use,

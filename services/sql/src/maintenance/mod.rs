@@ -1,8 +1,9 @@
-//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. CHECK compares every index with the rows, ANALYZE
-//! samples the rows for the planner, and OPTIMIZE has the space of deleted rows freed. REPAIR has no
-//! work to do.
+//! CHECK, ANALYZE, OPTIMIZE and REPAIR TABLE. CHECK compares every index with the rows, and with
+//! EXTENDED also looks for [orphans]. ANALYZE samples the rows for the planner, and OPTIMIZE has the
+//! space of deleted rows freed. REPAIR has no work to do.
 
 mod histograms;
+mod orphans;
 
 use crate::access;
 use crate::catalog::StoredTable;
@@ -28,6 +29,14 @@ pub struct Sampled {
     histograms: Vec<Histogram>,
 }
 
+/// What is wrong with a table.
+#[derive(Default)]
+struct Findings {
+    /// These make it corrupt.
+    faults: Vec<String>,
+    warnings: Vec<String>,
+}
+
 pub async fn run(
     session: &mut Session,
     cx: &mut Context,
@@ -42,7 +51,7 @@ pub async fn run(
         Maintenance::Histograms(change) => {
             return histograms::run(session, cx, (names, change), sink).await;
         }
-        Maintenance::Check => "check",
+        Maintenance::Check { .. } => "check",
         Maintenance::Optimize => "optimize",
         Maintenance::Repair => "repair",
     };
@@ -51,14 +60,15 @@ pub async fn run(
         session.access.require(&access::SELECT, &name)?;
         if *maintenance == Maintenance::Analyze {
             session.access.require(&access::INSERT, &name)?;
-        } else if *maintenance != Maintenance::Check {
+        } else if !matches!(maintenance, Maintenance::Check { .. }) {
             session.access.require_if_strict(&access::INSERT, &name)?;
         }
         let lines = match examine(session, cx, &name, maintenance).await {
-            Ok(faults) if faults.is_empty() => vec![("status", "OK".to_owned())],
-            Ok(faults) => {
-                let faults = faults.into_iter().map(|fault| ("Warning", fault));
-                faults.chain([("error", "Corrupt".into())]).collect()
+            Ok(Findings { faults, warnings }) => {
+                let (kind, verdict) =
+                    if faults.is_empty() { ("status", "OK") } else { ("error", "Corrupt") };
+                let lines = faults.into_iter().chain(warnings).map(|text| ("Warning", text));
+                lines.chain([(kind, verdict.to_owned())]).collect()
             }
             Err(error) if matches!(error.code, 1049 | 1146 | 1347) => {
                 vec![("Error", error.message), ("status", "Operation failed".into())]
@@ -135,25 +145,27 @@ pub async fn store(session: &mut Session, all: Vec<Sampled>) -> Result<()> {
     session.refresh().await
 }
 
-/// Returns the faults of a table.
+/// Does the work for one table.
 async fn examine(
     session: &mut Session,
     cx: &mut Context,
     name: &TableName,
     maintenance: &Maintenance,
-) -> Result<Vec<String>> {
+) -> Result<Findings> {
     if *maintenance == Maintenance::Analyze && !session.tables.is_temporary(name) {
         let sampled = sample(session, cx, name, Effort::Requested, &[]).await?;
-        return store(session, vec![sampled]).await.map(|()| Vec::new());
+        return store(session, vec![sampled]).await.map(|()| Findings::default());
     }
     let txn = begin(session).await?;
     let table = Arc::clone(&session.base_table(name)?.table);
-    if *maintenance != Maintenance::Check {
-        return Ok(Vec::new());
-    }
-    let (writer, process) = (TableWriter::new(table, session, cx)?, Arc::clone(&session.process));
+    let Maintenance::Check { is_extended } = *maintenance else { return Ok(Findings::default()) };
+    let writer = TableWriter::new(Arc::clone(&table), session, cx)?;
+    let process = Arc::clone(&session.process);
     let environment = Environment { session, transaction: &txn, context: cx };
-    process.interruptible(writer.verify(environment)).await?
+    let faults = process.interruptible(writer.verify(environment)).await??;
+    let warnings =
+        if is_extended { orphans::warnings(session, cx, &txn, &table).await? } else { Vec::new() };
+    Ok(Findings { faults, warnings })
 }
 
 /// Takes a snapshot that agrees with the session's catalog.

@@ -97,7 +97,7 @@ pub struct HistogramChange {
 pub enum Maintenance {
     Analyze,
     Histograms(HistogramChange),
-    Check,
+    Check { is_extended: bool },
     Optimize,
     Repair,
 }
@@ -203,7 +203,7 @@ fn statement(cursor: &mut Cursor, mode: SqlMode) -> Result<Statement> {
             Statement::Kill { query_only, id: cursor.expression()? }
         }
         "ANALYZE" => maintain(cursor, Maintenance::Analyze)?,
-        "CHECK" => maintain(cursor, Maintenance::Check)?,
+        "CHECK" => maintain(cursor, Maintenance::Check { is_extended: false })?,
         "CHECKSUM" => {
             cursor.expect_any(&["TABLE", "TABLES"])?;
             let tables = cursor.list(Cursor::name)?;
@@ -291,7 +291,7 @@ fn flush(cursor: &mut Cursor) -> Result<Statement> {
     })
 }
 
-fn maintain(cursor: &mut Cursor, maintenance: Maintenance) -> Result<Statement> {
+fn maintain(cursor: &mut Cursor, mut maintenance: Maintenance) -> Result<Statement> {
     cursor.take_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
     cursor.expect_any(&["TABLE", "TABLES"])?;
     let names = cursor.list(Cursor::name)?;
@@ -302,7 +302,11 @@ fn maintain(cursor: &mut Cursor, maintenance: Maintenance) -> Result<Statement> 
         return Ok(Statement::Maintain(Maintenance::Histograms(change), names));
     }
     let options = ["QUICK", "FAST", "MEDIUM", "EXTENDED", "CHANGED", "FOR UPGRADE"];
-    while cursor.take_any(&options).is_some() {}
+    while let Some(option) = cursor.take_any(&options) {
+        if let Maintenance::Check { is_extended } = &mut maintenance {
+            *is_extended |= option == "EXTENDED";
+        }
+    }
     Ok(Statement::Maintain(maintenance, names))
 }
 

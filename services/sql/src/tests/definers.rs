@@ -28,7 +28,7 @@ async fn start() -> (Cluster, Session, Session) {
     (cluster, admin, boss)
 }
 
-async fn login(engine: &Arc<Engine>, name: &str) -> Session {
+pub async fn login(engine: &Arc<Engine>, name: &str) -> Session {
     let incarnation = engine.context.users().incarnation(name.as_bytes()).unwrap();
     let address = ([127, 0, 0, 1], 1).into();
     let caller = Some(Caller { user: name.to_owned().into(), incarnation, address });

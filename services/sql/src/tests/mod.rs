@@ -6,6 +6,7 @@ mod definers;
 mod fuzz;
 mod ids;
 mod lost_locks;
+mod orphans;
 mod planning;
 mod rebuilds;
 mod replica_control;
