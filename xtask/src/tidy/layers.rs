@@ -165,6 +165,7 @@ const FOLDERS: &[Layered] = &[
             "statistics",
             "write",
             "dml",
+            "orphans",
             "statement",
             "partition",
         ],
