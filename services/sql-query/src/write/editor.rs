@@ -3,6 +3,10 @@
 //! Every key that a change writes is locked first, index entries too. So a locking read of an index
 //! range waits for a transaction that has changed the range, and a commit never waits for a lock.
 //! The [postings](super::postings) of FULLTEXT indexes are the exception.
+//!
+//! A statement in autocommit may put locks off to its commit, but only if it reads and decides
+//! nothing under them. The commit shows that nobody holds such a lock now, and not that nobody has
+//! held it in the meantime.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -283,7 +287,11 @@ impl<'w> Editor<'w> {
                 read.extend(checked.filter(|entry| entry.unique).map(|entry| entry.key.clone()));
             }
         }
-        if read.is_empty() && changes.iter().all(|it| it.log_keys(target).next().is_none()) {
+        let needs_locks_now = |&change: &Change<'_>| {
+            change.log_keys(target).next().is_some()
+                || target.children.iter().any(|child| child.relies_on_entry(change))
+        };
+        if read.is_empty() && !changes.iter().any(needs_locks_now) {
             let wait = Wait::For(run.settings.lock_wait);
             return run.transaction.lock_for_write(&locked, wait).await.map_err(store_error);
         }

@@ -18,7 +18,7 @@ use super::{BATCH_ROWS, Target};
 use crate::bind::row::generated_columns;
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::{Decoder, Layout, PRIMARY, index_range};
+use crate::layout::{Decoder, IndexLayout, Layout, PRIMARY, index_range};
 use crate::schema::{Column, ForeignKey, IndexId, IndexState, ReferentialAction, Table};
 use crate::session::Session;
 
@@ -45,6 +45,9 @@ pub(super) struct Child {
     padding: Vec<usize>,
     /// The child's index on its columns. Without one, the whole table is searched.
     index: Option<usize>,
+    /// Whether a secondary index of the parent begins with the referenced columns, so that a new
+    /// child may lock an entry of it instead of the parent's row.
+    locks_entry: bool,
 }
 
 impl Parent {
@@ -87,17 +90,30 @@ impl Parent {
 }
 
 impl Child {
-    pub fn new(parent: &Table, key: &ForeignKey, target: usize, child: &Layout) -> Option<Child> {
+    pub fn new(parent: &Layout, key: &ForeignKey, target: usize, child: &Layout) -> Option<Child> {
         let columns: Vec<usize> = key.columns.iter().map(|&id| child.table.position(id)).collect();
-        let referenced = referenced_columns(parent, key)?;
+        let referenced = referenced_columns(&parent.table, key)?;
         let index = find_index(child, &columns).filter(|&at| child.indexes[at].is_readable);
+        let locks_entry = fitting_indexes(parent, &referenced).any(|(at, _)| at != PRIMARY);
         let padding = columns.iter().zip(&referenced).map(|(&own, &other)| {
-            let (own, other) = (&child.table.columns[own].ty, &parent.columns[other].ty);
+            let (own, other) = (&child.table.columns[own].ty, &parent.table.columns[other].ty);
             let pads = other.is_text() && (other.kind, own.kind) == (Kind::Char, Kind::VarChar);
             if pads { other.length as usize } else { 0 }
         });
         let padding = padding.collect();
-        Some(Child { key: key.clone(), target, columns, referenced, padding, index })
+        Some(Child { key: key.clone(), target, columns, referenced, padding, index, locks_entry })
+    }
+
+    /// Returns whether the search for a change's children needs the lock of an old index entry.
+    pub fn relies_on_entry(&self, change: Change<'_>) -> bool {
+        self.locks_entry && self.abandoned(change).is_some()
+    }
+
+    /// Returns the old row, if the change takes away values that children can refer to.
+    fn abandoned<'c>(&self, change: Change<'c>) -> Option<&'c [Value]> {
+        let old = &change.old?.row.values;
+        let changed = change.new.is_none_or(|new| differ(old, &new.row.values, &self.referenced));
+        (changed && self.referenced.iter().all(|&at| !old[at].is_null())).then_some(old)
     }
 
     /// Returns how the keys begin among which the children of a row are.
@@ -148,14 +164,21 @@ fn referenced_columns(parent: &Table, key: &ForeignKey) -> Option<Vec<usize>> {
 
 /// Returns an index that begins with the columns, preferring one that has no others.
 fn find_index(layout: &Layout, columns: &[usize]) -> Option<usize> {
-    let fitting = layout.indexes.iter().enumerate().filter(|(_, index)| {
+    fitting_indexes(layout, columns)
+        .min_by_key(|(_, index)| (!index.is_readable, index.parts.len(), !index.unique))
+        .map(|(at, _)| at)
+}
+
+/// Returns the public indexes that begin with the columns, each with its position.
+fn fitting_indexes<'l>(
+    layout: &'l Layout,
+    columns: &[usize],
+) -> impl Iterator<Item = (usize, &'l IndexLayout)> {
+    layout.indexes.iter().enumerate().filter(move |(_, index)| {
         let parts = index.parts.iter().take_while(|part| part.prefix.is_none());
         index.state == IndexState::Public
             && parts.map(|part| part.column).take(columns.len()).eq(columns.iter().copied())
-    });
-    fitting
-        .min_by_key(|(_, index)| (!index.is_readable, index.parts.len(), !index.unique))
-        .map(|(at, _)| at)
+    })
 }
 
 /// Encodes the `columns` of a row of another table as the leading parts of an index.
@@ -268,14 +291,11 @@ pub(super) async fn find_childless(
     run: &mut Run<'_>,
 ) -> Result<()> {
     let (writer, transaction) = (editor.writer, run.transaction);
-    let deleted = changes.iter().filter(|change| change.new.is_none()).filter_map(|c| c.old);
     let mut prefixes = Vec::new();
-    for old in deleted {
-        let children = target.children.iter();
-        prefixes.extend(
-            children
-                .map(|child| child.search(&writer.targets[child.target].layout, &old.row.values)),
-        );
+    for &change in changes.iter().filter(|change| change.new.is_none()) {
+        prefixes.extend(target.children.iter().filter_map(|child| {
+            Some(child.search(&writer.targets[child.target].layout, child.abandoned(change)?))
+        }));
     }
     for prefixes in prefixes.chunks(SEARCHES_AT_ONCE) {
         let searches = prefixes.iter().map(|prefix| async move {
@@ -298,13 +318,9 @@ pub(super) async fn update_children(
     depth: usize,
     run: &mut Run<'_>,
 ) -> Result<()> {
-    let Some(old) = change.old.map(|old| &old.row.values) else { return Ok(()) };
     let new = change.new.map(|new| &new.row.values[..]);
     for child in &target.children {
-        let unchanged = new.is_some_and(|new| !differ(old, new, &child.referenced));
-        if unchanged || child.referenced.iter().any(|&at| old[at].is_null()) {
-            continue;
-        }
+        let Some(old) = child.abandoned(change) else { continue };
         let layout = &editor.writer.targets[child.target].layout;
         let prefix = child.search(layout, old);
         if editor.childless.remove(&prefix) {

@@ -162,7 +162,8 @@ impl TableWriter {
                         targets[target].written = true;
                         pending.push(target);
                     }
-                    let link = Child::new(&parent, key, target, &targets[target].layout);
+                    let link =
+                        Child::new(&targets[at].layout, key, target, &targets[target].layout);
                     let name = format!("{}/{}", child.name.database, key.name);
                     links.extend(link.map(|link| (name, link)));
                 }
