@@ -1,7 +1,9 @@
 //! Foreign keys.
 //!
 //! A child holds a shared lock on its parent's key until it commits, and whoever removes that key
-//! holds an exclusive one. So once a parent is locked, all of its children can be found.
+//! holds an exclusive one. So once a parent is locked, all of its children can be found. A child
+//! that keeps its parent takes the lock too if it moves, since the search could otherwise look for
+//! it only at its old place.
 //!
 //! An [outdated](crate::revision) index may lack entries, so its table is searched instead.
 
@@ -30,6 +32,8 @@ const SEARCHES_AT_ONCE: usize = 64;
 pub(super) struct Parent {
     key: ForeignKey,
     columns: Vec<usize>,
+    /// Those columns, and the others that decide where the parent's search finds a child.
+    locating: Vec<usize>,
     /// The parent and its index on the referenced columns. Without one, no row has a parent.
     index: Option<(Layout, usize)>,
 }
@@ -51,7 +55,7 @@ pub(super) struct Child {
 }
 
 impl Parent {
-    pub fn new(child: &Table, key: &ForeignKey, session: &mut dyn Session) -> Parent {
+    pub fn new(child: &Layout, key: &ForeignKey, session: &mut dyn Session) -> Parent {
         let mut index = None;
         // A dump creates and fills a child before its parent exists.
         if let Some(parent) = session.parent(&key.parent)
@@ -60,18 +64,21 @@ impl Parent {
             let layout = Layout::new(parent);
             index = find_index(&layout, &referenced).map(|at| (layout, at));
         }
-        let columns = key.columns.iter().map(|&id| child.position(id)).collect();
-        Parent { key: key.clone(), columns, index }
+        let columns: Vec<usize> = key.columns.iter().map(|&id| child.table.position(id)).collect();
+        let searched = find_index(child, &columns).into_iter().chain([PRIMARY]);
+        let parts = searched.flat_map(|at| &child.indexes[at].parts).map(|part| part.column);
+        let locating = columns.iter().copied().chain(parts).collect();
+        Parent { key: key.clone(), columns, locating, index }
     }
 
     pub fn table(&self) -> Option<&Arc<Table>> {
         self.index.as_ref().map(|(layout, _)| &layout.table)
     }
 
-    /// Returns the new row, if the change makes it refer to another parent.
+    /// Returns the new row, if the change moves it or makes it refer to another parent.
     fn referring<'c>(&self, change: Change<'c>) -> Option<&'c [Value]> {
         let new = &change.new?.row.values;
-        let changed = change.old.is_none_or(|old| differ(&old.row.values, new, &self.columns));
+        let changed = change.old.is_none_or(|old| differ(&old.row.values, new, &self.locating));
         (changed && self.columns.iter().all(|&at| !new[at].is_null())).then_some(new)
     }
 
@@ -249,7 +256,8 @@ pub(super) async fn check_parents(
                 scan.next().await.map_err(store_error)?.is_some()
             }
         };
-        if !found {
+        // A row that only moves needs the lock, but may have been stored without a parent.
+        if !found && change.old.is_none_or(|old| differ(&old.row.values, row, &parent.columns)) {
             return Err(violation(1452, "add or update a child", target.table(), &parent.key, run));
         }
     }

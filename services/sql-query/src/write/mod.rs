@@ -222,7 +222,8 @@ impl Target {
             });
         let mut checks = checks.collect::<Result<Vec<_>>>()?;
         checks.sort_by(|a, b| a.0.cmp(&b.0));
-        let parents = table.foreign_keys.iter().map(|key| Parent::new(&table, key, session));
+        let layout = Layout::new(Arc::clone(&table));
+        let parents = table.foreign_keys.iter().map(|key| Parent::new(&layout, key, session));
         let generated = generated_columns(&table, cx, false)?;
         let virtuals = generated.iter().filter(|(at, _)| table.columns[*at].is_virtual());
         let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
@@ -240,7 +241,7 @@ impl Target {
             unconverted: Vec::new(),
             rebuild: session.rebuild_of(&table),
             partitions: Partitioner::new(&table)?.map(Arc::new),
-            layout: Layout::new(table),
+            layout,
         })
     }
 
