@@ -342,9 +342,10 @@ impl<'w> Inserter<'w> {
         let images = images.collect::<Result<Vec<Image>>>()?;
         let mut changes: Vec<_> = images.iter().map(Change::insert).collect();
         self.editor.clear();
-        // That takes a further read, which a bulk load is spared.
-        if self.ignores() && changes.len() < BATCH_ROWS && target.table().kind == TableKind::Stored
-        {
+        // That takes a further read, which a bulk load is spared. An upsert changes its duplicates,
+        // so it cannot rely on those that it has found beforehand.
+        let only_skips = self.ignores() && self.upsert.is_none();
+        if only_skips && changes.len() < BATCH_ROWS && target.table().kind == TableKind::Stored {
             Box::pin(self.editor.leave_out_duplicates(&mut changes, run)).await?;
         }
         self.editor.prepare(OWN, &changes, run).await?;
