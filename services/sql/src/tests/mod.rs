@@ -2,6 +2,7 @@
 
 mod builds;
 mod changefeeds;
+mod constraints;
 mod definers;
 mod fuzz;
 mod ids;
