@@ -58,5 +58,6 @@ fn deep_a_seed_repeats_its_run() {
 
 fn check_repeats(seed: u64) {
     let [first, second] = [seed; 2].map(|seed| run_seed(seed, &mut Counts::default()));
-    assert_eq!(first, second, "seed {seed}");
+    assert_eq!(first.iter().zip(&second).find(|(one, other)| one != other), None, "seed {seed}");
+    assert_eq!(first.len(), second.len(), "seed {seed}");
 }
