@@ -25,7 +25,7 @@ const REST_FACTOR: u32 = 10;
 /// The tables of one round, whose statistics are stored together.
 const ROUND_TABLES_MAX: usize = 32;
 /// The lock of the node that samples.
-const LOCK: &[u8] = b"analyzer";
+pub const LOCK: &[u8] = b"analyzer";
 
 /// Counts the rows that a session has changed, once their transaction has ended.
 pub fn note_changes(session: &mut Session) {

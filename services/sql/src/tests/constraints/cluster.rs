@@ -1,5 +1,6 @@
 //! Three nodes in memory, whose calls take as long as a seed decides.
 
+use crate::analyzer;
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::tests::session;
@@ -7,7 +8,7 @@ use base::Random;
 use handle::db::{Database, Memory};
 use handle::{Later, Line, World, locked};
 use kit::testing::Cluster;
-use sql_store::{Options, Store};
+use sql_store::{Isolation, Mode, Options, Store, Transaction, Wait};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -47,6 +48,15 @@ impl Nodes {
     /// The first session must be on node 1.
     pub async fn session(&self, node: usize) -> Session {
         session(&self.engines[node - 1]).await
+    }
+
+    /// Keeps tables from being sampled while the result lives. The wall clock decides which node
+    /// samples after another, so the run of a seed would depend on the machine's speed.
+    pub async fn stop_sampling(&self) -> Transaction {
+        let txn = self.engines[0].store.begin(Isolation::ReadCommitted);
+        let wait = Wait::For(Duration::from_secs(60));
+        txn.lock_name(analyzer::LOCK, Mode::Exclusive, wait).await.unwrap();
+        txn
     }
 
     /// How often a request has waited for a lock.

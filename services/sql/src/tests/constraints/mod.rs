@@ -17,10 +17,14 @@ mod workload;
 use std::ops::RangeInclusive;
 use workload::{Counts, run_seed};
 
+fn chosen_seed() -> Option<u64> {
+    Some(std::env::var("UNDERPIN_SEED").ok()?.parse().unwrap())
+}
+
 /// Runs the seeds, or the one that the environment names.
 fn explore(seeds: RangeInclusive<u64>) {
-    if let Ok(seed) = std::env::var("UNDERPIN_SEED") {
-        run_seed(seed.parse().unwrap(), &mut Counts::default());
+    if let Some(seed) = chosen_seed() {
+        run_seed(seed, &mut Counts::default());
         return;
     }
     let (runs, mut counts) = (seeds.clone().count() as u64, Counts::default());
@@ -53,7 +57,7 @@ fn a_seed_repeats_its_run() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_a_seed_repeats_its_run() {
-    (1..=24).for_each(check_repeats);
+    chosen_seed().map_or(1..=24, |seed| seed..=seed).for_each(check_repeats);
 }
 
 fn check_repeats(seed: u64) {

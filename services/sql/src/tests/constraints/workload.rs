@@ -73,6 +73,8 @@ pub fn run_seed(seed: u64, counts: &mut Counts) -> Vec<String> {
             run.contend().await;
         }
         if seed.is_multiple_of(BULK_PERIOD) {
+            // The other runs are too small and too short for a sample.
+            let _no_samples = run.nodes.stop_sampling().await;
             for statement in [Round::bulk_insert(), Round::bulk_delete()] {
                 run.beside(|_| vec![statement]).await;
             }
