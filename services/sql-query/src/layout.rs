@@ -249,6 +249,12 @@ impl Layout {
 }
 
 impl IndexLayout {
+    /// Whether its keys begin with the whole values of these columns.
+    pub fn begins_with(&self, columns: &[usize]) -> bool {
+        let whole = self.parts.iter().take_while(|part| part.prefix.is_none());
+        whole.map(|part| &part.column).take(columns.len()).eq(columns)
+    }
+
     fn new(table: &Table, index: &Index, primary_key: &[Part]) -> IndexLayout {
         let parts = index.parts.iter().map(|part| Part {
             column: table.position(part.column),

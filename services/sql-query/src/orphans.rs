@@ -118,11 +118,8 @@ impl Parents {
         let Some(referenced) = referenced.collect::<Option<Vec<_>>>() else { return Ok(None) };
         let layout = Layout::new(table);
         let is_exact = |index: &IndexLayout| index.unique && index.parts.len() == referenced.len();
-        let fitting = layout.indexes.iter().enumerate().filter(|(_, index)| {
-            let whole = index.parts.iter().take_while(|part| part.prefix.is_none());
-            let columns = whole.map(|part| &part.column).take(referenced.len());
-            index.is_readable && columns.eq(&referenced)
-        });
+        let indexes = layout.indexes.iter().enumerate();
+        let fitting = indexes.filter(|(_, it)| it.is_readable && it.begins_with(&referenced));
         let lookup = match fitting.min_by_key(|(_, index)| !is_exact(index)) {
             Some((index, found)) if is_exact(found) => Lookup::Keys { index, at_once: 1 },
             Some((index, _)) => Lookup::Prefixes { index },

@@ -181,11 +181,8 @@ fn fitting_indexes<'l>(
     layout: &'l Layout,
     columns: &[usize],
 ) -> impl Iterator<Item = (usize, &'l IndexLayout)> {
-    layout.indexes.iter().enumerate().filter(move |(_, index)| {
-        let parts = index.parts.iter().take_while(|part| part.prefix.is_none());
-        index.state == IndexState::Public
-            && parts.map(|part| part.column).take(columns.len()).eq(columns.iter().copied())
-    })
+    let indexes = layout.indexes.iter().enumerate();
+    indexes.filter(move |(_, it)| it.state == IndexState::Public && it.begins_with(columns))
 }
 
 /// Encodes the `columns` of a row of another table as the leading parts of an index.
