@@ -29,6 +29,8 @@ pub const EXEMPT: &[(&str, &str)] = &[
     ("crates/storage/src/disk/real.rs", "the one Disk that is made of files"),
     ("crates/storage/src/tables/lsm.rs", "lsm-tree opens its own files in a folder"),
     ("crates/storage/src/tables/reclaim.rs", "it tells lsm-tree how to merge those files"),
+    ("crates/storage/src/tables/manifest.rs", "it reads and writes the list of those files"),
+    ("crates/storage/src/tables/fold.rs", "it merges some of those files itself"),
     ("crates/storage/src/tables/full.rs", "a test of them on a file system that is full"),
     ("crates/storage/src/tables/reserve.rs", "the reserve is a file beside those"),
     ("crates/storage/src/tables/writeback.rs", "it syncs those files while they are written"),
