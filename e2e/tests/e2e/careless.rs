@@ -6,8 +6,9 @@ use underpin_e2e::resp::Conn;
 
 const SETTINGS: &str = "\n[storage]\nmemtable_bytes = \"4 MiB\"\nflush_log_bytes = \"4 MiB\"\n";
 
-/// Bucket, request, and a part of its answer. LONG is more than a table's key, three times HUGE more than a frame.
-const CASES: [(&str, &str, &str); 15] = [
+/// Bucket, request, and a part of its answer. LONG is more than a table's key. Three times HUGE is more
+/// than a value, five times fits into a frame, and six times does not.
+const CASES: [(&str, &str, &str); 16] = [
     ("0", "EVAL redis.call('set',ARGV[1],'v') 0 LONG", "larger than"),
     ("0", "EVAL return(redis.call('exists',ARGV[1])) 0 LONG", "0"),
     ("0", "EVAL return(redis.call('publish',ARGV[1],'v')) 0 LONG", "0"),
@@ -15,7 +16,8 @@ const CASES: [(&str, &str, &str); 15] = [
     ("0", "LOCK.ACQUIRE LONG me 60000", "larger than"),
     ("0", "LOCK.ACQUIRE held LONG 60000 WAIT 10", "larger than"),
     ("0", "FCALL LONG 0", "not found"),
-    ("0", "PUBSUB NUMSUB HUGE HUGE HUGE", "send it in parts"),
+    ("0", "PUBSUB NUMSUB HUGE HUGE HUGE HUGE HUGE", "xxx"),
+    ("0", "PUBSUB NUMSUB HUGE HUGE HUGE HUGE HUGE HUGE", "send it in parts"),
     ("0", "UNDERPIN.MOMENT KEEP 1 18446744073709551615", "0"),
     ("events", "SCAN 0 MATCH LONG", "0"),
     ("events", "UNDERPIN.RANGE [LONG +", "filler"),
