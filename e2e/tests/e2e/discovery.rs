@@ -180,6 +180,27 @@ fn a_drained_master_is_announced_and_replaced() {
 }
 
 #[test]
+fn no_client_publishes_an_event_of_sentinel() {
+    let servers = Servers::start(1);
+    let [mut direct, mut by_pattern, mut publisher] =
+        [(); 3].map(|()| Conn::open(servers.address(0), wait::READY).unwrap());
+    direct.accepted(&["SUBSCRIBE", "+switch-master"]);
+    direct.accepted(&["SUBSCRIBE", "+15550100"]);
+    by_pattern.accepted(&["PSUBSCRIBE", "*"]);
+    let forged = "mymaster a 1 127.0.0.1 7777";
+    for channel in ["+switch-master", "+sdown"] {
+        let refusal = resp::reply(servers.address(0), &["PUBLISH", channel, forged]);
+        assert!(format!("{refusal:?}").contains("only the server"), "{refusal:?}");
+    }
+    let script = "redis.pcall('publish', '+switch-master', ARGV[1]) \
+                  return redis.call('publish', '+15550100', 'hello')";
+    publisher.accepted(&["EVAL", script, "0", forged]);
+    for subscriber in [&mut direct, &mut by_pattern] {
+        assert_eq!(subscriber.receive().unwrap().items().last().unwrap().text(), "hello");
+    }
+}
+
+#[test]
 fn cluster_and_info_answer_as_redis_does() {
     let servers = Servers::start_with(1, &Setup { settings: CLUSTER_MODE, ..Setup::default() });
     let bus = place::ports(1).to_string();
