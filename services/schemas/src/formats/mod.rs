@@ -66,7 +66,8 @@ impl Schema {
     pub fn check_new(&self) -> Result<(), String> {
         match self {
             Schema::Avro(avro::Schema { wrong_default: Some(why), .. }) => Err(why.clone()),
-            Schema::Avro(_) | Schema::Protobuf(_) | Schema::Json(_) => Ok(()),
+            Schema::Protobuf(schema) => schema.check_new(),
+            Schema::Avro(_) | Schema::Json(_) => Ok(()),
         }
     }
 

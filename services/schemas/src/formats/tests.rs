@@ -194,6 +194,17 @@ fn deep_and_expanding_input_is_refused() {
 }
 
 #[test]
+fn a_package_has_the_limits_of_protoc_unless_it_is_stored_and_cheap() {
+    let schema = |parts: usize| format!("package a{}; message M {{}}", ".a".repeat(parts - 1));
+    let stored = |parts| Schema::parse_within(Protobuf, &schema(parts), &[], &mut <_>::default());
+    parse(Protobuf, &schema(101));
+    assert!(refusal(Protobuf, &schema(102)).contains("102 parts"));
+    assert!(refusal(Protobuf, &format!("package {};", "a".repeat(512))).contains("512 bytes"));
+    stored(1_000).unwrap();
+    assert!(stored(5_000).map(drop).unwrap_err().contains("5000 parts"));
+}
+
+#[test]
 fn the_footprint_of_a_schema_includes_the_names_that_it_repeats() {
     let (name, many) = ("n".repeat(900), |item: fn(u32) -> String| (0..100).map(item).collect());
     let aliases: Vec<String> = many(|at| format!("a{at}"));

@@ -23,6 +23,11 @@ const META: &str = "confluent/meta.proto";
 const BUILTIN: &str = include_str!("builtin.txt");
 /// The parser of option values recurses without a limit of its own.
 const BRACKETS_MAX: usize = 48;
+/// The limits of `protoc` on a package's name.
+const PACKAGE_BYTES_MAX: usize = 511;
+const PACKAGE_PARTS_MAX: usize = 101;
+/// A stored or imported schema may exceed them, unless the prefixes of that name take more than this.
+const PREFIXES_BYTES_MAX: usize = 16 << 20;
 /// What a compiled definition takes, apart from the copies of its full name.
 const DEFINITION_BYTES: usize = 1_000;
 const NAME_COPIES: usize = 4;
@@ -59,7 +64,13 @@ impl Schema {
         let mut files = BTreeMap::new();
         for (name, text) in texts.chain([(ROOT, text)]) {
             let file = open(name, &amend(text))?;
-            size.grow(file_bytes(file.file_descriptor_proto()))?;
+            let package = file.file_descriptor_proto().package();
+            // The compiler keeps a copy of each prefix of the package's name.
+            let prefixes = package.len().saturating_mul(package.matches('.').count());
+            if prefixes > PREFIXES_BYTES_MAX {
+                check_package(package)?;
+            }
+            size.grow(prefixes + file_bytes(file.file_descriptor_proto()))?;
             files.insert(name.to_owned(), file);
         }
         let was_text = files[ROOT].source().is_some();
@@ -70,6 +81,11 @@ impl Schema {
         let file = pool.get_file_by_name(ROOT).ok_or("the file was not compiled")?;
         let text = if was_text { text.to_owned() } else { printer::print(&file, false) };
         Ok(Schema { text, file })
+    }
+
+    /// Fails if `protoc` would refuse its package.
+    pub fn check_new(&self) -> Result<(), String> {
+        check_package(self.file.package_name())
     }
 
     /// Comments, spelling and the order of fields do not count. The order of messages does, because
@@ -175,6 +191,17 @@ fn check_descriptor(message: &DynamicMessage, depth: usize) -> Result<(), String
         let items = value.as_list().unwrap_or(std::slice::from_ref(value));
         let mut inner = items.iter().filter_map(Value::as_message);
         inner.try_for_each(|inner| check_descriptor(inner, depth + 1))?;
+    }
+    Ok(())
+}
+
+fn check_package(name: &str) -> Result<(), String> {
+    let (bytes, parts) = (name.len(), name.split('.').count());
+    if bytes > PACKAGE_BYTES_MAX || parts > PACKAGE_PARTS_MAX {
+        return Err(format!(
+            "the package's name has {bytes} bytes in {parts} parts, expected at most \
+             {PACKAGE_BYTES_MAX} bytes and {PACKAGE_PARTS_MAX} parts; choose a shorter one"
+        ));
     }
     Ok(())
 }
