@@ -15,8 +15,6 @@ pub const REQUESTS: &str = "limits.request_memory_bytes";
 pub const IO_THREADS: &str = "limits.io_threads";
 /// The least that `storage.memory_bytes` may be set to.
 const MEMORY_MIN: u64 = 64 * MIB;
-/// What is assumed where the system does not tell.
-const UNKNOWN_BYTES: u64 = 512 * MIB;
 
 /// Sizes in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +82,11 @@ impl Sharing {
 
 /// A node's share of the machine's memory, or of the limit of its control group if that is lower.
 pub fn available_bytes(sharing: Sharing) -> u64 {
-    available_in(sharing, &|path| std::fs::read_to_string(path).ok())
+    // A sandbox may hide /proc/meminfo, as the unit of the Debian package does.
+    let kernel = rustix::system::sysinfo();
+    let physical = u128::from(kernel.totalram) * u128::from(kernel.mem_unit);
+    let physical = u64::try_from(physical).unwrap_or(u64::MAX);
+    available_in(sharing, physical, &|path| std::fs::read_to_string(path).ok())
 }
 
 /// The I/O threads of a node for which none are configured.
@@ -99,8 +101,9 @@ fn io_threads_for(cores: u64) -> u64 {
     if cores < 4 { 0 } else { (cores / 2).min(4) }
 }
 
-fn available_in(sharing: Sharing, read: &dyn Fn(&Path) -> Option<String>) -> u64 {
-    let machine = read(Path::new("/proc/meminfo")).and_then(|text| {
+fn available_in(sharing: Sharing, physical: u64, read: &dyn Fn(&Path) -> Option<String>) -> u64 {
+    // In an LXC container, only this file has the container's limit.
+    let shown = read(Path::new("/proc/meminfo")).and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
         Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
     });
@@ -116,7 +119,7 @@ fn available_in(sharing: Sharing, read: &dyn Fn(&Path) -> Option<String>) -> u64
         let limits = groups.filter_map(|group| read(&Path::new(root).join(group).join(file)));
         least = limits.filter_map(|limit| limit.trim().parse().ok()).fold(least, u64::min);
     }
-    let machine = machine.unwrap_or(UNKNOWN_BYTES);
+    let machine = shown.unwrap_or(physical);
     (machine / sharing.on_machine).min(least / sharing.in_process).max(MEMORY_MIN)
 }
 
@@ -133,7 +136,7 @@ mod tests {
     fn share(sharing: Sharing, files: &[(&str, &str)]) -> u64 {
         let machine = [("/proc/meminfo", "MemTotal:        8388608 kB\nMemFree: 1 kB\n")];
         let all = || files.iter().chain(&machine);
-        available_in(sharing, &|path| {
+        available_in(sharing, 16_384 * MIB, &|path| {
             all().find(|it| Path::new(it.0) == path).map(|it| it.1.into())
         }) / MIB
     }
@@ -155,7 +158,7 @@ mod tests {
         let limit = "/sys/fs/cgroup/memory/memory.limit_in_bytes";
         assert_eq!(available(&[container, (limit, "268435456\n")]), 256);
         assert_eq!(available(&[container, (limit, "9223372036854771712\n")]), 8192);
-        assert_eq!(available_in(ALONE, &|_| None), UNKNOWN_BYTES);
+        assert_eq!(available_in(ALONE, 16_384 * MIB, &|_| None), 16_384 * MIB);
     }
 
     #[test]
