@@ -6,7 +6,9 @@ import ssl
 
 import pymysql
 import pytest
-from cluster import ask, basic, connect, is_open, take_ports, until
+from cluster import PATIENCE, ask, basic, connect, is_open, take_ports, until
+from kazoo.client import KazooClient
+from kazoo.security import make_acl
 
 INSIDER, OUTSIDER = "127.0.0.2", "127.0.0.3"
 
@@ -41,8 +43,8 @@ def publish_to_insiders(cluster):
 
 def statuses(port):
     """What an insider gets, and an outsider who claims to be one."""
-    forged = {"X-Forwarded-For": INSIDER}
-    return [ask(port, "GET /inside/k", forged, source=it)[0] for it in [INSIDER, OUTSIDER]]
+    clients = [(INSIDER, {}), (OUTSIDER, {"X-Forwarded-For": INSIDER})]
+    return [ask(port, "GET /inside/k", headers, source=it)[0] for it, headers in clients]
 
 
 def test_forwarded_headers(make):
@@ -50,6 +52,58 @@ def test_forwarded_headers(make):
     publish_to_insiders(cluster)
     assert statuses(cluster.ports["s3"]) == [200, 403]
     assert statuses(balance(cluster, "http", cluster.ports["s3"])) == [200, 403]
+
+
+def test_an_unknown_address_is_allowed_nothing_and_denied_everything(make):
+    cluster = make().start()
+    publish_to_insiders(cluster)
+    s3, port = cluster.s3("admin"), cluster.ports["s3"]
+    s3.create_bucket(Bucket="most")
+    s3.put_object(Bucket="most", Key="k", Body=b"v")
+    grant = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
+    grant["Resource"] = "arn:aws:s3:::most/*"
+    ban = grant | {"Effect": "Deny", "Condition": {"IpAddress": {"aws:SourceIp": OUTSIDER}}}
+    s3.put_bucket_policy(Bucket="most", Policy=json.dumps({"Statement": [grant, ban]}))
+
+    def both(port, headers=None, source="127.0.0.1"):
+        return [ask(port, f"GET /{it}/k", headers, source=source)[0] for it in ["inside", "most"]]
+
+    assert both(port) == [200, 200]
+    assert both(balance(cluster, "http", port), source=OUTSIDER) == [403, 403]
+    for header in ["Forwarded", "X-Real-IP"]:
+        assert both(port, {header: OUTSIDER}) == [403, 403]
+
+    cluster.sql().execute("CREATE USER near@localhost IDENTIFIED BY 'secret'")
+    cluster.sql().execute("CREATE USER far IDENTIFIED BY 'secret'")
+    tree = KazooClient(f"127.0.0.1:{cluster.ports['zookeeper']}")
+    tree.start(PATIENCE)
+    tree.create("/near", b"private", acl=[make_acl("ip", "127.0.0.1", read=True)])
+    tree.stop()
+
+    def over_http(headers):
+        """The statuses of the two accounts, and whether the znode is shown."""
+        port, query = cluster.ports["http"], {"sql": "DO 1"}
+        logins = [basic(it, "secret") | headers for it in ["near", "far"]]
+        answer = ask(port, "POST /v1/tree", headers, {"get": "/near"})[1]
+        return [ask(port, "POST /v1/sql", it, query)[0] for it in logins], "private" in answer
+
+    assert over_http({}) == ([200, 200], True)
+    assert over_http({"X-Forwarded-For": OUTSIDER}) == ([403, 200], False)
+
+    listed = ["proxies.forwarded_headers=listen.s3", "proxies.proxy_protocol=listen.mysql"]
+    cluster.restart(0, "proxies.trusted=127.0.0.1", *listed)
+    assert both(port, {"X-Forwarded-For": INSIDER}) == [200, 200]
+    for headers in [{}, {"X-Forwarded-For": "unknown"}]:
+        assert both(port, headers) == [403, 403]
+
+    def log_in(user):
+        stream = connect(cluster.ports["mysql"])
+        stream.sendall(b"PROXY UNKNOWN\r\n")
+        pymysql.connect(user=user, password="secret", defer_connect=True).connect(stream)
+
+    log_in("far")
+    with pytest.raises(pymysql.OperationalError, match="1045"):
+        log_in("near")
 
 
 def test_the_proxy_protocol(make):

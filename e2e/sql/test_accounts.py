@@ -38,7 +38,7 @@ def test_sql_over_http_has_the_same_restrictions_and_roles(db, database):
     underpin("user", "set", "web", "+info")
     assert "visible" in ask()
     for statement, refusal in [
-        ("ALTER USER web@localhost ACCOUNT LOCK", "Account is locked"),
+        ("ALTER USER web@localhost ACCOUNT LOCK", "user is disabled"),
         ("ALTER USER web@localhost REQUIRE SSL ACCOUNT UNLOCK", "requires TLS"),
         ("RENAME USER web@localhost TO web@'10.%'", "another host"),
     ]:

@@ -138,6 +138,11 @@ impl Accounts {
         self.current().is_open(name, anonymous)
     }
 
+    /// The same, whether or not the user is locked.
+    pub fn needs_no_proof(&mut self, name: &[u8], anonymous: AnonymousAccess) -> bool {
+        self.current().needs_no_proof(name, anonymous)
+    }
+
     /// The user and the secret of an access key.
     pub fn access_key(&mut self, id: &str) -> Option<(Arc<User>, String)> {
         self.current();

@@ -13,6 +13,20 @@ use wire::visitor::AnonymousAccess;
 /// How long a client waits for the book before it is looked at again.
 const LOOK_MS: u64 = 5;
 
+/// The rule that SQL's `ACCOUNT LOCK` gives a user.
+const LOCKED: &[u8] = b"mysql:account:locked";
+
+/// Whether a user is locked. It cannot log in on any protocol then. Unlike a user that is off, it
+/// keeps its rights, which the views and stored programs that it has defined still use.
+pub fn is_locked(user: &User) -> bool {
+    user.service_patterns().any(|pattern| pattern == LOCKED)
+}
+
+/// Whether a user may log in, given the right proof.
+pub fn may_log_in(user: &User) -> bool {
+    user.on && !is_locked(user)
+}
+
 /// The users and limits that all protocols of a node share.
 #[derive(Clone, Debug, Default)]
 pub struct Policy {
@@ -105,11 +119,16 @@ impl Guard {
 
     /// Whether there is such a user, and it may come in.
     pub(crate) fn is_on(&self, name: &[u8]) -> bool {
-        self.user(name).is_some_and(|user| user.on)
+        self.user(name).is_some_and(|user| may_log_in(user))
     }
 
     /// Whether a client is taken for this user without any proof.
     pub(crate) fn is_open(&self, name: &[u8], anonymous: AnonymousAccess) -> bool {
+        self.needs_no_proof(name, anonymous) && self.is_on(name)
+    }
+
+    /// The same, whether or not the user is locked.
+    pub(crate) fn needs_no_proof(&self, name: &[u8], anonymous: AnonymousAccess) -> bool {
         let allowed = match anonymous {
             AnonymousAccess::Usual => self.password.is_none() || name != DEFAULT,
             AnonymousAccess::Welcome => true,
@@ -125,7 +144,7 @@ impl Guard {
         password: &[u8],
         anonymous: AnonymousAccess,
     ) -> bool {
-        let Some(user) = self.user(name).filter(|user| user.on) else { return false };
+        let Some(user) = self.user(name).filter(|user| may_log_in(user)) else { return false };
         let seen = |book: &Arc<Book>| user.seals.iter().any(|seal| book.is_proven(seal, password));
         name == DEFAULT && self.password.as_ref().is_some_and(|own| same(own, password))
             || self.knows() && self.is_open(name, anonymous)
@@ -146,7 +165,7 @@ impl Guard {
             return self.knows();
         };
         // Who is not there, or may not come in, takes as long as a wrong password.
-        let user = self.user(name).filter(|user| user.on);
+        let user = self.user(name).filter(|user| may_log_in(user));
         let seals = user.map(|user| user.seals.clone()).unwrap_or_default();
         let task = Task::Prove { password: password.clone(), seals };
         matches!(book.ask(client, task), Some(Done::Proven(_)))

@@ -10,12 +10,14 @@
 //! | [`tls`] | TLS for clients and between nodes |
 //! | [`proxies`] | the proxies in front of each listener |
 //! | `secrets` | chooses the key that seals secrets, and keeps the stored ones sealed with it |
+//! | [`differences`] | finds the security settings in which the nodes differ |
 //! | [`users`] | keeps the users current, and hashes their passwords |
 //! | [`sizing`], [`descriptors`] | a node's share of the memory, the cores and the file descriptors |
 //! | [`memory`] | the allocator of the process |
 
 mod address;
 pub mod descriptors;
+pub mod differences;
 pub mod local;
 pub mod memory;
 pub mod proxies;

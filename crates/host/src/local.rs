@@ -1,12 +1,13 @@
 //! A node in this process: the one place where storage, node, gateway and runtime are put together.
 
 use crate::descriptors::Connections;
+use crate::differences::Compared;
 use crate::memory;
 use crate::proxies::{ByListener, OfGateway};
 use crate::services::{self, Access, LoginQueues, RedisSurroundings, Running, Sockets, Threads};
 use crate::sizing::{Sharing, Sizes};
 use crate::tls;
-use crate::users::sessions::Sessions;
+use crate::users::sessions::Signer;
 use crate::users::{self, sync, sync::UserSync};
 use api::trace::Span;
 use bytes::Bytes;
@@ -89,15 +90,18 @@ pub struct Security {
     pub metrics_need_login: bool,
     /// How long a login to the web page lasts. Default: 12 hours, which covers a working day.
     pub session_lifetime: Duration,
+    /// What the status compares between the nodes. Default: nothing.
+    pub compared: Compared,
 }
 
 impl Default for Security {
     fn default() -> Security {
-        let (proxies, keys, metrics_need_login) = Default::default();
+        let (proxies, keys, metrics_need_login, compared) = Default::default();
         Security {
             proxies,
             keys,
             metrics_need_login,
+            compared,
             session_lifetime: Duration::from_secs(43_200),
         }
     }
@@ -158,7 +162,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
-    let Security { proxies, keys, metrics_need_login, session_lifetime } = setup.security;
+    let Security { proxies, keys, metrics_need_login, session_lifetime, compared } = setup.security;
     let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
     let limits = runtime::Limits {
         proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],
@@ -194,8 +198,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let salt_key = users::salt_key(&setup.secret);
     let secrets = Secrets::new(keys);
     let access = Access { policy: policy.clone(), password: password.clone(), salt_key, secrets };
-    let sessions =
-        Sessions::new(&setup.secret, Arc::clone(&book), password.clone(), session_lifetime);
+    let compared = compared.message(&setup.secret);
+    let signer = Signer::new(&setup.secret, Arc::clone(&book), password.clone(), session_lifetime);
     let web_options = web::Options {
         password: password.clone(),
         has_users: true,
@@ -205,7 +209,6 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             || proxies.plain("http").exist()
             || proxies.tls("http").exist(),
         metrics_need_login,
-        sessions: Some(Arc::new(sessions)),
         certificates: Some(Arc::new(tls::CertificateFiles(setup.certificates))),
         ..web::Options::default()
     };
@@ -279,6 +282,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         dev: setup.dev,
         settings: setup.services,
         web: web_options,
+        signer,
+        compared,
         connections: pool,
         connections_max,
         request_memory_bytes,

@@ -37,7 +37,7 @@ impl runtime::Proxies for OfGateway {
         &'a self,
         stream: &'a mut TcpStream,
         peer: SocketAddr,
-    ) -> Pending<'a, io::Result<SocketAddr>> {
+    ) -> Pending<'a, io::Result<Option<SocketAddr>>> {
         Box::pin(self.0.client_of(stream, peer))
     }
 }

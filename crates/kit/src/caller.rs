@@ -11,8 +11,11 @@ use std::sync::Arc;
 /// What is known of a client before it logs in. Every HTTP and gRPC request has it as an extension.
 #[derive(Clone, Debug)]
 pub struct Connection {
-    /// The client's address.
+    /// The client's address, or else that of the nearest proxy. It is for logs and for the delay
+    /// after failed logins; permissions use [`Connection::client_ip`].
     pub address: SocketAddr,
+    /// False behind a proxy that is not trusted, or that has named no client.
+    pub is_address_known: bool,
     /// The user that it has proven to be without a password: by its TLS certificate, by a session
     /// of the web page, or at a trusted proxy.
     pub certified_user: Option<Bytes>,

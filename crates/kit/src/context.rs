@@ -462,9 +462,9 @@ impl Context {
         self.host.node_addresses().await
     }
 
-    /// Returns soon after the caller's user is deleted. End a long stream then.
-    pub async fn until_deleted(&self, caller: &Caller) {
-        self.until(|| self.users().is_deleted(caller)).await;
+    /// Returns soon after the caller's user is deleted or locked. End a long stream then.
+    pub async fn until_shut_out(&self, caller: &Caller) {
+        self.until(|| self.users().is_shut_out(caller)).await;
     }
 
     /// Returns soon after the caller has lost a permission, or its user is deleted.

@@ -24,7 +24,8 @@ pub trait Users: Send + Sync + 'static {
     fn access_key(&self, id: &str) -> Later<Result<Option<AccessKey>, Denied>>;
 
     /// Ends a login whose proof the service has checked. It fails unless the proof was `valid` and
-    /// the user is enabled. Services call it through their context, which audits and throttles it.
+    /// the user is enabled and not locked. Services call it through their context, which audits and
+    /// throttles it.
     fn finish_login(
         &self,
         connection: &Connection,
@@ -49,6 +50,11 @@ pub trait Users: Send + Sync + 'static {
     /// Whether the caller's user has been deleted.
     fn is_deleted(&self, caller: &Caller) -> bool {
         self.incarnation(&caller.user) != Some(caller.incarnation)
+    }
+
+    /// Whether the caller's user has been deleted or locked. Close its connection then.
+    fn is_shut_out(&self, caller: &Caller) -> bool {
+        self.is_deleted(caller)
     }
 
     /// Whether any user has a quota.

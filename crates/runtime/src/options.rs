@@ -26,12 +26,12 @@ pub trait Proxies: std::fmt::Debug + Send + Sync {
     /// Whether a connection from this peer begins by naming its client.
     fn includes(&self, peer: IpAddr) -> bool;
 
-    /// Reads that beginning, in a bounded time, and returns the client's address.
+    /// Reads that beginning, in a bounded time, and returns the client's address if it has one.
     fn client_of<'a>(
         &'a self,
         stream: &'a mut tokio::net::TcpStream,
         peer: SocketAddr,
-    ) -> handle::Pending<'a, std::io::Result<SocketAddr>>;
+    ) -> handle::Pending<'a, std::io::Result<Option<SocketAddr>>>;
 }
 
 /// Everything that a node needs to start.

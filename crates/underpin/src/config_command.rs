@@ -34,7 +34,12 @@ pub struct From {
 impl From {
     /// The whole, valid together.
     pub fn config(&self) -> Result<Config, Failed> {
-        load(&self.config, &self.set)?.config().map_err(wrong)
+        self.loaded()?.config().map_err(wrong)
+    }
+
+    /// The single settings with their origins.
+    pub fn loaded(&self) -> Result<Loaded, Failed> {
+        load(&self.config, &self.set)
     }
 }
 

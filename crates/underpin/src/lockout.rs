@@ -23,7 +23,7 @@ pub fn warn_if_locked_out(config: &Config, cluster: Cluster) {
                 None => tokio::time::sleep(PAUSE).await,
             }
         };
-        if !users.values().any(|user| user.on) {
+        if !users.values().any(gateway::guard::may_log_in) {
             tracing::warn!(
                 "`auth.login` is \"required\", but the cluster has no enabled user, so nobody can \
                  log in; restart with `auth.password` set and create one with `underpin user set`"

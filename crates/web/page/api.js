@@ -16,6 +16,8 @@ export class Refused extends Error {
 const kept = () => JSON.parse(sessionStorage.getItem(KEPT));
 /** The user whom a proxy or a certificate has logged in, or null. */
 let certified = null;
+/** The logout has begun, so the page asks nothing more until it is loaded again. */
+let isLeaving = false;
 
 /** Exchanges a password for a session. */
 export async function login(user, password) {
@@ -25,7 +27,19 @@ export async function login(user, password) {
   sessionStorage.setItem(KEPT, JSON.stringify({ user: session.user, token: session.token }));
 }
 
-export const logout = () => sessionStorage.removeItem(KEPT);
+/** Ends the session on all nodes, so that no copy of its token works. */
+export async function logout() {
+  isLeaving = true;
+  try {
+    await send("/v1/session", { method: "DELETE", headers: loginHeaders() });
+  } catch (error) {
+    // With 401, the session has already ended.
+    if (error.status !== 401) throw error;
+  } finally {
+    sessionStorage.removeItem(KEPT);
+  }
+}
+
 export const hasSession = () => kept() !== null;
 /** Who is logged in, or null. */
 export const user = () => kept()?.user ?? certified;
@@ -54,6 +68,7 @@ async function send(path, request, reviver = undefined) {
 
 /** Only what a user has `ordered` can appear in the slow log. */
 export async function ask(path, body, method = body === undefined ? "GET" : "POST", ordered = false, reviver = undefined) {
+  if (isLeaving) await new Promise(() => {});
   const headers = loginHeaders();
   if (!ordered) headers["Underpin-Background"] = "1";
   if (body !== undefined) headers["Content-Type"] = "application/json";

@@ -26,8 +26,8 @@ export default function login(why) {
 
 /** Logs out, or calls `ask` if nobody is logged in. */
 export function who(ask) {
-  const leave = () => {
-    api.logout();
+  const leave = async () => {
+    await api.logout().catch((error) => window.alert(`This tab has forgotten its session, but could not end it. ${error.message}`));
     location.reload();
   };
   if (api.hasSession()) return h("button", { type: "button", onclick: leave }, `Log out ${line(api.user())}`);

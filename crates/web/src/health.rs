@@ -124,6 +124,10 @@ fn checks_of(status: &Status, links: &[LinkStatus]) -> Vec<Check> {
             }
         })
         .collect();
+    // Every member has a replica of the cluster's map.
+    if status.shards.is_empty() {
+        checks.push(Check::Bad(format!("{node} has joined, but has not reached its cluster yet")));
+    }
     if status.leaderless_loading {
         checks.push(Check::Bad(format!("{node} leaderless buckets: the replicas are loading")));
     }

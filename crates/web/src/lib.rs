@@ -48,6 +48,7 @@ mod process;
 mod redis;
 pub mod serve;
 mod session;
+mod session_end;
 mod status;
 mod stopping;
 mod traced;
@@ -56,7 +57,8 @@ mod upkeep;
 mod watch;
 
 pub use password::LoginQueues;
-pub use session::Sessions;
+pub use problems::{Check, Problem, problem};
+pub use session::{Session, Sessions};
 pub use upkeep::Certificates;
 
 use api::trace::Context;
@@ -94,8 +96,6 @@ pub struct Options {
     pub exposed: bool,
     /// Whether `/metrics` needs a login. Default: no.
     pub metrics_need_login: bool,
-    /// What signs the sessions of the web page. Default: nothing, so there are none.
-    pub sessions: Option<Arc<dyn Sessions>>,
     /// The certificates whose expiry is watched. Default: none.
     pub certificates: Option<Arc<dyn Certificates>>,
 }
@@ -113,6 +113,10 @@ pub struct Services {
     pub peers: Option<kit::Peers>,
     /// The users. Without them, no quota applies.
     pub context: Option<kit::Context>,
+    /// What signs the sessions of the web page. Without it, there are none.
+    pub sessions: Option<Arc<dyn Sessions>>,
+    /// What else is asked for the problems of `/v1/status`.
+    pub checks: Vec<Arc<dyn Check>>,
 }
 
 /// What every request handler has.
@@ -132,6 +136,7 @@ pub(crate) struct Site {
     history: history::History,
     reporter: Arc<overview::Reporter>,
     upkeep: Arc<upkeep::Upkeep>,
+    checks: Vec<Arc<dyn Check>>,
     peers: Option<kit::Peers>,
     /// When this process began to serve, in milliseconds since the Unix epoch.
     since_ms: u64,
@@ -144,6 +149,8 @@ pub(crate) struct Site {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Client {
     from: SocketAddr,
+    /// See [`Connection::is_address_known`].
+    is_address_known: bool,
     /// Where its steps belong, if it is traced.
     trace: Option<Context>,
     /// The web page has sent it by itself, so it stays out of the slow log.
@@ -168,7 +175,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         login_queues: options.login_queues,
         ids_open: options.ids_open,
         metrics_need_login: options.metrics_need_login,
-        sessions: options.sessions,
+        sessions: services.sessions,
+        checks: services.checks,
         started: AtomicBool::new(false),
         history: history::History::default(),
         reporter,
@@ -181,7 +189,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let sampled = Arc::clone(&site);
     tokio::spawn(supervise("history", move || history::keep(Arc::clone(&sampled))));
     Router::new()
-        .route("/v1/session", get(session::show).post(session::begin))
+        .route("/v1/session", get(session::show).post(session::begin).delete(session::end))
         .route("/v1/status", get(status::status))
         .route("/v1/overview", get(overview::overview))
         .route("/v1/nodes/{node}/safe-to-stop", get(stopping::safe_to_stop))
@@ -208,15 +216,17 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
 
 /// Notes who a request comes from, and refuses it under a name that a loopback port does not have.
 async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) -> Response {
-    if let Err(refusal) = session::resume(&site, &mut request).await {
-        return refusal.into_response();
-    }
+    let session = match session::resume(&site, &mut request).await {
+        Ok(session) => session,
+        Err(refusal) => return refusal.into_response(),
+    };
     let connection = request.extensions_mut().get_mut::<Connection>().expect("`serve` adds it");
     // Without the check of the Host header, a page of another site could reach a loopback port too.
     connection.exposed |= !site.guarded;
     let (from, incarnation) = (connection.address, connection.certified_incarnation);
+    let is_address_known = connection.is_address_known;
     let background = request.headers().contains_key(BACKGROUND);
-    let client = Client { from, trace: None, background, incarnation };
+    let client = Client { from, is_address_known, trace: None, background, incarnation };
     request.extensions_mut().insert(client);
     arrival::mark(&mut request);
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
@@ -226,14 +236,25 @@ async fn guard(State(site): State<Arc<Site>>, mut request: Request, next: Next) 
         return (StatusCode::MISDIRECTED_REQUEST, text).into_response();
     }
     let trace = traced::begin(&mut request);
-    let response = match site.context.as_ref().filter(|_| counts_for_quota(request.uri().path())) {
-        Some(context) => kit::quota::serve_http(context, request, next).await,
-        None => next.run(request).await,
+    let response = match session {
+        // Boxed, so that other requests do not carry its state.
+        Some(held) => {
+            let is_read = request.method().is_safe();
+            Box::pin(held.serve(is_read, answer(&site, request, next))).await
+        }
+        None => answer(&site, request, next).await,
     };
     if let Some(trace) = trace {
         trace.end(&site.nodes[0], response.status());
     }
     response
+}
+
+async fn answer(site: &Site, request: Request, next: Next) -> Response {
+    match site.context.as_ref().filter(|_| counts_for_quota(request.uri().path())) {
+        Some(context) => kit::quota::serve_http(context, request, next).await,
+        None => next.run(request).await,
+    }
 }
 
 /// Monitoring and the page's own files work whatever the quota of `default` is.

@@ -100,6 +100,7 @@ impl Login {
         Visitor {
             user,
             incarnation: client.incarnation,
+            is_address_known: client.is_address_known,
             anonymous,
             http: true,
             background: client.background,

@@ -15,14 +15,21 @@ const SLEW_FACTOR: u64 = 125;
 
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Problem {
+pub struct Problem {
     /// Requests fail of it; otherwise the cluster is only worse off than it could be.
     not_bad: bool,
     what: String,
     help: String,
 }
 
-pub(crate) fn problem(bad: bool, what: impl Into<String>, help: impl Into<String>) -> Problem {
+/// Finds problems whenever the status is asked for.
+pub trait Check: std::fmt::Debug + Send + Sync {
+    /// What it finds within a second.
+    fn problems(&self) -> kit::handle::Later<Vec<Problem>>;
+}
+
+/// A problem with its remedy. It is `bad` if requests fail because of it.
+pub fn problem(bad: bool, what: impl Into<String>, help: impl Into<String>) -> Problem {
     Problem { not_bad: !bad, what: what.into(), help: help.into() }
 }
 

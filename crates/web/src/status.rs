@@ -41,6 +41,8 @@ pub(crate) async fn status(
     let login = admit(&site, &headers).map_err(IntoResponse::into_response)?;
     permit(&site, client, &login, words(["UNDERPIN.STATUS", "JSON"])).await?;
     let (mut nodes, mut found) = (Vec::new(), site.upkeep.problems());
+    let checks = futures_util::future::join_all(site.checks.iter().map(|it| it.problems()));
+    found.extend(checks.await.into_iter().flatten());
     for cluster in &site.nodes {
         let (status, links) = (cluster.status(ANSWER_MAX).await, cluster.links());
         found.extend(problems::find(cluster.node(), status.as_ref(), &links));

@@ -32,6 +32,7 @@ impl Web {
             while let Ok((stream, address)) = listener.accept().await {
                 let connection = kit::Connection {
                     address,
+                    is_address_known: true,
                     certified_user: None,
                     certified_incarnation: None,
                     proxies: None,

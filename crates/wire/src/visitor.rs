@@ -24,6 +24,8 @@ pub enum AnonymousAccess {
 pub struct Visitor {
     /// Where it is.
     pub address: SocketAddr,
+    /// False if that is the address of a proxy, so that no permission may depend on it.
+    pub is_address_known: bool,
     /// Who it has proven to be.
     pub user: Option<Bytes>,
     /// The incarnation of its user, if it has logged in to a service, which then counts its quota.
@@ -53,6 +55,7 @@ impl Visitor {
         let anonymous = AnonymousAccess::Usual;
         Visitor {
             address,
+            is_address_known: true,
             user: None,
             incarnation: None,
             anonymous,

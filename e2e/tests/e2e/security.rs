@@ -23,7 +23,43 @@ fn a_node_behind_a_balancer_knows_its_clients() {
 
 #[test]
 fn only_a_proxy_that_is_meant_to_names_a_user() {
-    pytest(&["test_proxies.py", "-k", "not forwarded and not protocol"]);
+    pytest(&["test_proxies.py", "-k", "not forwarded and not protocol and not unknown"]);
+}
+
+#[test]
+fn a_condition_on_addresses_fails_closed_behind_a_proxy() {
+    pytest(&["test_proxies.py", "-k", "unknown"]);
+}
+
+#[test]
+fn running_requests_end_with_their_session() {
+    pytest(&["test_sessions.py", "-k", "running"]);
+}
+
+#[test]
+fn a_logout_holds_on_all_nodes_and_after_restarts() {
+    pytest(&["test_sessions.py", "-k", "logout"]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_operator_logs_in_and_out_without_a_quorum() {
+    pytest(&["test_sessions.py", "-k", "quorum"]);
+}
+
+#[test]
+fn a_lock_closes_every_protocol() {
+    pytest(&["test_locks.py"]);
+}
+
+#[test]
+fn a_joining_node_is_protected_like_its_cluster() {
+    pytest(&["test_joining.py"]);
+}
+
+#[test]
+fn a_node_from_a_package_is_protected_and_sized_like_any_other() {
+    pytest(&["test_packaged.py"]);
 }
 
 #[test]

@@ -162,7 +162,7 @@ impl Session {
     /// Counts the connection as one of its user's. Kafka has no error for too many, and closes them.
     fn connect(&self, caller: &Caller) -> Result<(), Close> {
         let users = self.broker.context.users();
-        let is_admitted = !users.is_deleted(caller) && self.usage.connect(users, caller).is_ok();
+        let is_admitted = !users.is_shut_out(caller) && self.usage.connect(users, caller).is_ok();
         if is_admitted { Ok(()) } else { Err(Close::Quietly) }
     }
 

@@ -9,7 +9,7 @@ use super::Shared;
 use super::request::Request;
 use super::sasl;
 use crate::audit::{Entry, NAMES_MAX};
-use crate::guard::Guard;
+use crate::guard::{Guard, is_locked, may_log_in};
 use api::tree::Facts;
 use base::{Bytes, ConnId};
 use state::tree::Op;
@@ -113,7 +113,7 @@ impl Identity {
     /// Takes the name of a SASL login; false if it is not proven, or a user who may not come in.
     pub(super) fn sasl(&mut self, shared: &Shared, name: &[u8], proven: bool) -> bool {
         match shared.guard.user(name) {
-            Some(user) => self.enter(shared, name, proven && user.on),
+            Some(user) => self.enter(shared, name, proven && may_log_in(user)),
             None => {
                 self.audit_login(shared, name, proven);
                 proven
@@ -141,9 +141,10 @@ impl Identity {
         if self.barred { AnonymousAccess::Barred } else { AnonymousAccess::Usual }
     }
 
-    /// Whether its user has been deleted.
+    /// Whether its user has been deleted or locked.
     pub(super) fn is_gone(&self, guard: &Guard) -> bool {
-        self.name.as_ref().is_some_and(|name| guard.living(name, self.incarnation).is_none())
+        let is_gone = |name| guard.living(name, self.incarnation).is_none_or(|it| is_locked(it));
+        self.name.as_deref().is_some_and(is_gone)
     }
 
     /// The incarnation of the user whose quota it uses, if that is known.

@@ -125,7 +125,8 @@ impl Conn {
 
     /// Notes who the client is.
     pub(super) fn introduce(&mut self, visitor: Visitor) {
-        self.by.ids = [Id::new("ip", &visitor.address.ip().to_canonical().to_string())].into();
+        let ip = Id::new("ip", &visitor.address.ip().to_canonical().to_string());
+        self.by.ids = visitor.is_address_known.then_some(ip).into_iter().collect();
         self.who = Identity::of(visitor);
     }
 

@@ -172,7 +172,7 @@ impl ZooKeeper {
         words::answer(word, &facts)
     }
 
-    /// Takes over what has changed about the users: connections of those who are deleted end.
+    /// Takes over what has changed about the users: connections of deleted and locked ones end.
     fn look_up(&mut self) {
         if !self.shared.guard.look_up() {
             return;

@@ -6,6 +6,7 @@
 //! stored in clear text or with another key. So a key is introduced, and rotated, by changing the
 //! files and restarting the nodes one at a time.
 
+mod lacking;
 mod stored;
 
 use axum::Router;
@@ -34,26 +35,26 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The IDs of each node's keys, or `None` for a node that does not answer.
 type KeysByNode = BTreeMap<u64, Option<Vec<String>>>;
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 struct Keeper {
     context: Context,
     book: Arc<Book>,
     node: runtime::Cluster,
 }
 
-/// Starts that work, and returns the route that reports on it.
+/// Starts that work, and returns the route that reports on it and the check for missing keys.
 pub fn start(
     context: Context,
     book: Arc<Book>,
     node: runtime::Cluster,
     tasks: &mut JoinSet<()>,
-) -> Router {
+) -> (Router, Arc<dyn web::Check>) {
     let own = Bytes::from(Vec::from_iter(context.secrets().keys().ids()).join(" "));
     context.peers().serve(move |_, _| std::future::ready(own.clone()));
     let keeper = Keeper { context, book, node };
     let supervised = keeper.clone();
     tasks.spawn(supervise("secrets", move || supervised.clone().run()));
-    Router::new().route("/v1/secrets", get(report)).with_state(keeper)
+    (Router::new().route("/v1/secrets", get(report)).with_state(keeper.clone()), Arc::new(keeper))
 }
 
 impl Keeper {

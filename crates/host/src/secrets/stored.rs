@@ -46,7 +46,7 @@ impl Keeper {
     }
 
     /// The services' rows that have a secret, each with its value and that secret.
-    async fn rows(&self) -> Result<Vec<(&'static Row, Versioned, String)>, String> {
+    pub(super) async fn rows(&self) -> Result<Vec<(&'static Row, Versioned, String)>, String> {
         let mut all = Vec::new();
         for row in Vec::from_iter(self.context.services().iter().flat_map(|it| it.secrets)) {
             let found = self.context.database().get(&row.bucket, row.key).await;

@@ -32,6 +32,8 @@ pub struct Port {
 pub struct Arrival {
     /// Its address.
     pub address: SocketAddr,
+    /// See [`Connection::is_address_known`].
+    pub is_address_known: bool,
     /// See [`Connection::certified_user`].
     pub certified_user: Option<Bytes>,
     /// See [`Connection::exposed`].
@@ -71,11 +73,18 @@ impl Port {
                 // A client that is refused needs no address, and must not wait without a slot.
                 let client = match slot {
                     Some(_) => proxies.client_of(&mut stream, address).await,
-                    None => Ok(address),
+                    None => Ok(None),
                 };
-                let Ok(address) = client else { return };
-                let arrival =
-                    Arrival { address, certified_user: None, exposed, tls: false, proxies };
+                let Ok(client) = client else { return };
+                let (address, is_address_known) = (client.unwrap_or(address), client.is_some());
+                let arrival = Arrival {
+                    address,
+                    is_address_known,
+                    certified_user: None,
+                    exposed,
+                    tls: false,
+                    proxies,
+                };
                 port.serve(slot, stream, |it| it, arrival, handler).await;
             });
         }
@@ -97,7 +106,7 @@ impl Port {
         arrival: Arrival,
         handler: StreamHandler,
     ) {
-        let Arrival { address, certified_user, exposed, tls, proxies } = arrival;
+        let Arrival { address, is_address_known, certified_user, exposed, tls, proxies } = arrival;
         let Some(slot) = slot else {
             let refuse = async {
                 stream.write_all(self.listener.refusal).await?;
@@ -111,6 +120,7 @@ impl Port {
         let client = client.watched_by(socket.hang_up_probe(tcp));
         let connection = Connection {
             address,
+            is_address_known,
             certified_user,
             certified_incarnation: None,
             exposed: exposed || proxies.exist(),

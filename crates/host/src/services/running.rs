@@ -3,8 +3,11 @@
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
 use super::{Port, RedisSurroundings, Threads, usage};
+use crate::differences::Differences;
 use crate::proxies::ByListener;
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
+use crate::users::logouts::Logouts;
+use crate::users::sessions::{Sessions, Signer};
 use axum::Router;
 use kit::cli::report::{Exit, Failed};
 use kit::{Context, GRPC, Host, Listener, Peers, Service, Settings};
@@ -57,6 +60,10 @@ pub struct Start<'a> {
     pub settings: BTreeMap<&'static str, Settings>,
     /// How HTTP is served.
     pub web: web::Options,
+    /// What signs the sessions of the web page.
+    pub signer: Signer,
+    /// The node's security settings, as the others are told.
+    pub compared: base::Bytes,
     /// The connections of the process.
     pub connections: Pool,
     /// How many of them one listener may have.
@@ -132,11 +139,15 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let host = Arc::new(host);
     start.surroundings.connect(&host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
-    let mut http = Router::new();
+    let differences = Differences::start(Peers::new(host.transport(), "settings"), start.compared);
+    let (mut http, mut checks) =
+        (Router::new(), vec![Arc::new(differences) as Arc<dyn web::Check>]);
     if let Some(book) = book {
         crate::users::usage::report(Arc::clone(&book), host.metrics());
         let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "secrets");
-        http = crate::secrets::start(context, book, server.cluster(), tasks);
+        let (routes, check) = crate::secrets::start(context, book, server.cluster(), tasks);
+        http = routes;
+        checks.push(check);
     }
 
     let (mut grpc, mut handlers) = (Router::new(), BTreeMap::new());
@@ -153,7 +164,10 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     }
     let (metrics, peers) = (host.metrics().clone(), Some(Peers::new(host.transport(), "web")));
     let context = Some(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "web"));
-    let services = web::Services { all, routes: http, metrics, peers, context };
+    let logouts =
+        Logouts::start(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "logouts"), tasks);
+    let sessions = Some(Arc::new(Sessions::new(start.signer, logouts)) as Arc<dyn web::Sessions>);
+    let services = web::Services { all, routes: http, metrics, peers, context, sessions, checks };
     handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.database(), grpc));
 

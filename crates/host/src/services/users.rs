@@ -5,6 +5,7 @@ use crate::users::{access_keys, seal, usage};
 use api::{Call, Consistency, Reply};
 use base::Bytes;
 use gateway::book::Book;
+use gateway::guard::{is_locked, may_log_in};
 use handle::Later;
 use kit::quota::{Exceeded, Seat};
 use kit::{
@@ -135,7 +136,8 @@ impl Shared {
     fn verifiers(&self, name: &[u8], anonymous: AnonymousAccess) -> Verifiers {
         let (user, open) = {
             let mut accounts = self.accounts.locked();
-            (accounts.user(name).filter(|user| user.on), accounts.is_open(name, anonymous))
+            // MySQL says that an account is locked only to a client with the right password.
+            (accounts.user(name).filter(|user| user.on), accounts.needs_no_proof(name, anonymous))
         };
         let seals = user.as_ref().map_or(&[][..], |user| &user.seals);
         let mut passwords: Vec<Verifier> =
@@ -190,7 +192,7 @@ impl kit::Users for NodeUsers {
         self.when_known(move |shared| {
             let mut accounts = shared.accounts.locked();
             match certified {
-                Some(name) => !accounts.user(&name).is_some_and(|user| user.on),
+                Some(name) => !accounts.user(&name).is_some_and(|user| may_log_in(&user)),
                 None => !accounts.is_open(DEFAULT, anonymous),
             }
         })
@@ -207,7 +209,7 @@ impl kit::Users for NodeUsers {
     }
 
     fn finish_login(&self, from: &Connection, user: &[u8], valid: bool) -> Result<Caller, Denied> {
-        let found = self.0.accounts.locked().user(user).filter(|user| user.on);
+        let found = self.0.accounts.locked().user(user).filter(|user| may_log_in(user));
         let incarnation = found.as_ref().map_or(u64::MAX, |user| user.incarnation);
         let caller =
             Caller { user: Bytes::copy_from_slice(user), incarnation, address: from.address };
@@ -219,6 +221,11 @@ impl kit::Users for NodeUsers {
 
     fn incarnation(&self, user: &[u8]) -> Option<u64> {
         self.0.accounts.locked().user(user).map(|user| user.incarnation)
+    }
+
+    fn is_shut_out(&self, caller: &Caller) -> bool {
+        let user = self.0.accounts.locked().user(&caller.user);
+        user.is_none_or(|user| user.incarnation != caller.incarnation || is_locked(&user))
     }
 
     fn creation(&self, user: &[u8]) -> Option<u64> {

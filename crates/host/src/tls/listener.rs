@@ -63,11 +63,13 @@ impl TlsListener {
             let client = self.config.proxies.client_of(&mut stream, from).await?;
             Ok::<_, io::Error>((client, self.greet(stream).await?))
         };
-        let (from, (outside, handler)) = tokio::select! {
+        let (client, (outside, handler)) = tokio::select! {
             greeted = timeout(HANDSHAKE_MAX, greet) => greeted??,
             () = slot.lost() => return Err(io::Error::other("too many TLS handshakes are in progress")),
         };
-        let visitor = self.visitor(&outside, from);
+        let is_address_known = client.is_some();
+        let visitor =
+            Visitor { is_address_known, ..self.visitor(&outside, client.unwrap_or(from)) };
         match handler {
             Next::Gateway(node, gateway) => {
                 node.serve_stream(gateway, visitor, local, outside).await
@@ -76,7 +78,14 @@ impl TlsListener {
                 let exposed = !self.config.listen.ip().is_loopback();
                 let Visitor { address, user: certified_user, .. } = visitor;
                 let proxies = Arc::clone(&self.config.proxies);
-                let arrival = Arrival { address, certified_user, exposed, tls: true, proxies };
+                let arrival = Arrival {
+                    address,
+                    is_address_known,
+                    certified_user,
+                    exposed,
+                    tls: true,
+                    proxies,
+                };
                 port.serve(port.admit(), outside, |stream| stream.get_ref().0, arrival, handler)
                     .await;
                 Ok(())

@@ -2,6 +2,7 @@
 
 pub(crate) mod access_keys;
 pub(crate) mod audit;
+pub(crate) mod logouts;
 pub mod seal;
 pub(crate) mod sessions;
 pub(crate) mod sync;
@@ -27,7 +28,7 @@ pub fn salt_key(cluster_secret: &str) -> hmac::Key {
     derive_key(cluster_secret, b"underpin scram salts 1")
 }
 
-fn derive_key(cluster_secret: &str, label: &[u8]) -> hmac::Key {
+pub(crate) fn derive_key(cluster_secret: &str, label: &[u8]) -> hmac::Key {
     let secret = hmac::Key::new(hmac::HMAC_SHA256, cluster_secret.as_bytes());
     hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&secret, label).as_ref())
 }

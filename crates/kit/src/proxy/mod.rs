@@ -3,6 +3,10 @@
 //! A proxy that passes bytes through names the client in a header of the PROXY [`protocol`]. One
 //! that speaks HTTP names it in `X-Forwarded-For`. Each listener is told which of the two it gets,
 //! because a client can send either of them through a proxy that does not write it.
+//!
+//! A request that shows signs of any other proxy has an unknown address, and so has one for which a
+//! trusted proxy names none. Otherwise everyone behind a proxy would meet a condition that is meant
+//! for the proxy's network.
 
 pub mod protocol;
 
@@ -20,6 +24,10 @@ use tokio::io::AsyncRead;
 
 /// How long a proxy may take to send the header of the PROXY protocol.
 const HEADER_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The headers by which a proxy shows itself, besides those that begin with `x-forwarded-`.
+const SIGNS_OF_PROXY: [&str; 5] =
+    ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip"];
 
 /// Some addresses and networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,15 +73,15 @@ impl Proxies {
         !self.protocol_from.is_empty() || !self.headers_from.is_empty()
     }
 
-    /// The address of the client behind a new connection from `peer`. It reads nothing from a peer
-    /// that is no proxy. After an error, the connection must be closed.
+    /// The address of the client behind a new connection from `peer`, or `None` if a proxy names
+    /// none. It reads nothing from a peer that is no proxy. After an error, close the connection.
     pub async fn client_of(
         &self,
         stream: &mut (impl AsyncRead + Unpin),
         peer: SocketAddr,
-    ) -> io::Result<SocketAddr> {
+    ) -> io::Result<Option<SocketAddr>> {
         if !self.protocol_from.contains(peer.ip()) {
-            return Ok(peer);
+            return Ok(Some(peer));
         }
         let named = tokio::time::timeout(HEADER_TIME_MAX, protocol::read(stream)).await;
         let named = named.unwrap_or_else(|elapsed| Err(elapsed.into())).inspect_err(|error| {
@@ -89,21 +97,30 @@ impl Proxies {
                 });
             }
         })?;
-        Ok(named.map_or(peer, |it| SocketAddr::new(it.ip().to_canonical(), it.port())))
+        Ok(named.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port())))
     }
 }
 
 impl Connection {
+    /// The address that conditions and hosts are compared with, if it is known.
+    pub fn client_ip(&self) -> Option<IpAddr> {
+        self.is_address_known.then(|| self.address.ip())
+    }
+
     /// The connection as one HTTP request on it has it, after what a trusted proxy says in its
     /// headers. A user that the proxy names replaces the request's own login.
     pub fn forwarded(&self, headers: &mut HeaderMap) -> Connection {
         let (mut connection, peer) = (self.clone(), self.address.ip());
         let Some(proxies) = self.proxies.as_deref().filter(|it| it.headers_from.contains(peer))
         else {
+            connection.is_address_known &= !headers.keys().any(is_sign_of_proxy);
             return connection;
         };
         // Each proxy appends its own peer. What precedes the first one that is no proxy may be forged.
-        for hop in from_the_last(headers, "x-forwarded-for").map_while(parse_hop) {
+        connection.is_address_known = false;
+        for hop in from_the_last(headers, "x-forwarded-for").map(parse_hop) {
+            connection.is_address_known = hop.is_some();
+            let Some(hop) = hop else { break };
             // The proxy's port stays, since it tells one connection from another.
             connection.address.set_ip(hop);
             if !proxies.headers_from.contains(hop) {
@@ -122,6 +139,10 @@ impl Connection {
         }
         connection
     }
+}
+
+fn is_sign_of_proxy(name: &HeaderName) -> bool {
+    name.as_str().starts_with("x-forwarded-") || SIGNS_OF_PROXY.contains(&name.as_str())
 }
 
 /// The items of a header that is a list.
@@ -163,6 +184,22 @@ mod tests {
         assert_eq!(client("10.0.0.1", "10.0.0.9, 192.0.2.1, 10.0.0.3"), "192.0.2.1:1");
         assert_eq!(client("10.0.0.1", "nonsense,[2001:db8::1]:5"), "[2001:db8::1]:1");
         assert_eq!(client("192.0.2.1", "10.0.0.9"), "192.0.2.1:1");
+    }
+
+    #[test]
+    fn an_address_is_unknown_unless_only_trusted_proxies_have_named_it() {
+        let is_known = |peer, lines: &[_]| forwarded(peer, lines).client_ip().is_some();
+        assert!(is_known("192.0.2.1", &[]));
+        for name in ["x-forwarded-for", "x-forwarded-proto", "forwarded", "via", "x-real-ip"] {
+            assert!(!is_known("192.0.2.1", &[(name, "10.0.0.9")]), "{name}");
+        }
+        assert!(!is_known("10.0.0.1", &[]));
+        for hops in ["", "unknown", "192.0.2.1, unknown", "unknown, 10.0.0.3"] {
+            assert!(!is_known("10.0.0.1", &[("x-forwarded-for", hops)]), "{hops}");
+        }
+        for hops in ["unknown, 192.0.2.1", "10.0.0.3"] {
+            assert!(is_known("10.0.0.1", &[("x-forwarded-for", hops)]), "{hops}");
+        }
     }
 
     #[test]

@@ -59,6 +59,7 @@ pub fn connection() -> Connection {
         address,
         certified_user: None,
         certified_incarnation: None,
+        is_address_known: true,
         proxies: None,
         exposed: false,
         tls: false,

@@ -152,7 +152,7 @@ impl Shared {
         };
         let proxies = self.world.limits.proxies.get(gateway);
         let Some(proxies) = proxies.filter(|it| it.includes(address.ip())).cloned() else {
-            return self.begin_conn(core, (stream, address), gateway, slot);
+            return self.begin_conn(core, (stream, address, Some(address)), gateway, slot);
         };
         let (shared, mut stream) = (Rc::clone(self), stream);
         tokio::task::spawn_local(async move {
@@ -160,7 +160,7 @@ impl Shared {
                 Ok(client) => {
                     shared.begin_conn(
                         &mut shared.core.borrow_mut(),
-                        (stream, client),
+                        (stream, address, client),
                         gateway,
                         slot,
                     );
@@ -173,10 +173,11 @@ impl Shared {
     fn begin_conn(
         self: &Rc<Self>,
         core: &mut Core,
-        (stream, address): (TcpStream, SocketAddr),
+        (stream, peer, client): (TcpStream, SocketAddr, Option<SocketAddr>),
         gateway: usize,
         slot: Option<Slot>,
     ) {
+        let (address, is_address_known) = (client.unwrap_or(peer), client.is_some());
         let local = match prepare_socket(&stream, self.world.limits.keepalive_s) {
             Ok(local) => local,
             Err(error) => {
@@ -184,7 +185,8 @@ impl Shared {
                 return;
             }
         };
-        let (id, visitor) = (core.conn_id(gateway), Visitor { address, ..Visitor::at(address) });
+        let visitor = Visitor { address, is_address_known, ..Visitor::at(address) };
+        let id = core.conn_id(gateway);
         match self.halves(core, id, stream) {
             Ok(halves) => self.open_conn(core, id, visitor, local, halves, slot),
             Err(error) => tracing::debug!(%address, %error, "a client's connection broke"),

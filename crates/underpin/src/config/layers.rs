@@ -299,6 +299,7 @@ impl Loaded {
             keys: self.keys(&mut problems),
             metrics_need_login: self.text("auth.metrics") == "login",
             session_lifetime: Duration::from_secs(self.number("auth.session_s")),
+            compared: super::scope::compared(self, password.as_deref(), &zookeeper_users),
         };
         let closed = password.is_some() || self.login_required();
         self.check_exposure(closed, &mut problems);
@@ -806,7 +807,7 @@ impl Loaded {
     }
 
     /// A path: one from the file or a default is relative to the file, any other to where we are.
-    fn path(&self, name: &str) -> Option<PathBuf> {
+    pub fn path(&self, name: &str) -> Option<PathBuf> {
         let (value, origin) = self.values.get(name)?;
         let Value::Text(text) = value else { panic!("`{name}` is {value}, not a path") };
         match origin {

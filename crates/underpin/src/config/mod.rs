@@ -20,6 +20,7 @@ mod layers;
 mod parts;
 mod problem;
 mod proxies;
+pub mod scope;
 pub mod services;
 pub mod settings;
 mod template;

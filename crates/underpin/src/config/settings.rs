@@ -305,7 +305,7 @@ const BUILT_IN: &[Setting] = &[
         default: "",
         about: &[
             "The addresses or networks of the load balancers and proxies that may name a client's",
-            "address, such as 10.0.0.0/24. Other peers are taken for clients.",
+            "address, such as 10.0.0.0/24. Behind any other HTTP proxy, that address is unknown.",
         ],
     },
     Setting {

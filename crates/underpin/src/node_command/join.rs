@@ -4,11 +4,12 @@
 //! cluster gives it. Once it is started the leaders send it a copy of everything, and let it vote when
 //! that makes the cluster safer.
 
+use super::inherited::toml;
 use super::token::Token;
 use crate::cli::Done;
 use crate::config::{Address, Loaded, Sources, Value, parse_override, quoted, template};
 use crate::format::{draw_incarnation, format_joining};
-use crate::init::{KEY, SECRET, write};
+use crate::init::{SECRET, write};
 use crate::report::{Exit, Failed, put};
 use crate::status::{ask, list};
 use client::{Client, Command, Options};
@@ -56,7 +57,8 @@ pub fn run(args: &Args) -> Done {
         .collect::<Result<Vec<_>, _>>()
         .map_err(|(flag, why)| Failed::new(Exit::Usage, format!("--set {flag}: {why}")))?;
     let tls = tls(args.certificate.as_deref(), &token, &overrides)?;
-    for name in [CONFIG, SECRET, "data"].into_iter().chain(token.keys.as_ref().map(|_| KEY)) {
+    for name in [CONFIG, SECRET, "data"].into_iter().chain(token.inherited.copies().map(|it| it.0))
+    {
         let path = args.dir.join(name);
         if path.exists() {
             let what = format!("{} exists already", path.display());
@@ -66,7 +68,7 @@ pub fn run(args: &Args) -> Done {
     }
     std::fs::create_dir_all(&args.dir).map_err(|error| Failed::file("make", &args.dir, &error))?;
     let ca_file = args.certificate.as_ref().map(|it| it.with_file_name("ca.pem"));
-    let password = token.password.clone();
+    let password = token.password();
     let options = Options { password, ca_file, ..Options::new(token.endpoints.clone()) };
     let mut client = Client::new(options);
     let status = ask(&mut client)?;
@@ -81,7 +83,7 @@ pub fn run(args: &Args) -> Done {
         None => way_to(peers.values().next())?,
     };
     let is_plain = token.settings.is_empty();
-    let ports = Ports::free(&host, token.password.is_some() && is_plain, &overrides)?;
+    let ports = Ports::free(&host, token.opens_resp, &overrides)?;
     let mut set = tls;
     let mut clients = ports.resp.clone();
     if let Some(address) = given_address(&overrides, "tls.resp").filter(|_| !is_plain) {
@@ -96,6 +98,11 @@ pub fn run(args: &Args) -> Done {
         Failed::new(Exit::No, format!("the cluster answered {answer:?} instead of a number"))
     })?;
     set.extend(settings(node, &token, peers, &ports, &overrides));
+    let data = overrides.iter().rev().find_map(|it| match it {
+        ("node.data", Value::Text(data)) => Some(data.as_str()),
+        _ => None,
+    });
+    token.inherited.complete(&mut set, data.unwrap_or("data").as_ref());
     let made =
         make(&args.dir, &token, &set).and_then(|config| format_joining(&config, incarnation));
     made.map_err(|failed| {
@@ -189,7 +196,7 @@ struct Ports {
 }
 
 impl Ports {
-    /// The usual ports, or the first free ones behind them. What asks for no password stays on loopback.
+    /// The usual ports, or the first free ones behind them. Only `opens_resp` takes one of the clients off loopback.
     fn free(
         host: &str,
         opens_resp: bool,
@@ -220,7 +227,7 @@ impl Ports {
     }
 }
 
-/// What the configuration says beside its defaults.
+/// What the configuration says about this node and its machine.
 fn settings(
     node: u64,
     token: &Token,
@@ -242,15 +249,7 @@ fn settings(
         ("listen.peer", quoted(&ports.peer.to_string())),
         ("listen.http", quoted(&ports.http.to_string())),
     ]);
-    if let Some(password) = &token.password {
-        set.insert("auth.password", quoted(password));
-    }
-    set.extend(token.keys.as_ref().map(|_| ("secrets.key_file", quoted(KEY))));
-    set.extend(token.metrics_need_login.then(|| ("auth.metrics", quoted("login"))));
-    set.extend(overrides.iter().map(|(name, value)| match value {
-        Value::Secret(secret) => (*name, quoted(secret)),
-        value => (*name, value.to_string()),
-    }));
+    set.extend(overrides.iter().map(|(name, value)| (*name, toml(value))));
     set
 }
 
@@ -261,7 +260,7 @@ fn make(
     set: &BTreeMap<&'static str, String>,
 ) -> Result<crate::config::Config, Failed> {
     write(&dir.join(SECRET), 0o600, &format!("{}\n", token.secret))?;
-    token.keys.iter().try_for_each(|keys| write(&dir.join(KEY), 0o600, keys))?;
+    token.inherited.copies().try_for_each(|(name, text)| write(&dir.join(name), 0o600, text))?;
     let path = dir.join(CONFIG);
     write(&path, 0o600, &template(set))?;
     let loaded = Loaded::read(&Sources::of_process(&path, &[]));

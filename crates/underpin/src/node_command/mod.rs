@@ -1,6 +1,7 @@
 //! `underpin node`: machines that come and go, and those that return with another disk.
 
 mod bootstrap;
+mod inherited;
 mod join;
 mod members;
 mod replace;

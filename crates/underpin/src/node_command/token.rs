@@ -1,9 +1,10 @@
 //! What a new machine needs to know of a cluster that it joins, as one word.
 //!
 //! ```text
-//! underpin1.eyJjbHVzdGVyIjoi…          JSON in base64: cluster, secrets, endpoints, TLS
+//! underpin2.eyJjbHVzdGVyIjoi…          JSON in base64: cluster, secrets, endpoints, settings
 //! ```
 
+use super::inherited::Inherited;
 use crate::cli::Done;
 use crate::config::{Address, Config};
 use crate::config_command::From;
@@ -15,7 +16,8 @@ use client::Client;
 use serde_json::{Value, json};
 use std::io::IsTerminal;
 
-const PREFIX: &str = "underpin1.";
+/// Its number rises when an earlier `node join` would drop a part of the token.
+const PREFIX: &str = "underpin2.";
 
 /// Print the secret token that a new machine needs to join
 #[derive(Debug, clap::Args)]
@@ -33,17 +35,15 @@ pub struct Token {
     pub cluster: String,
     /// What its nodes prove to each other.
     pub secret: String,
-    /// The text of their file of keys for stored secrets, if they have one.
-    pub keys: Option<String>,
-    /// Whether their metrics need a login.
-    pub metrics_need_login: bool,
-    /// What clients must say.
-    pub password: Option<String>,
+    /// Their settings.
+    pub inherited: Inherited,
+    /// Whether other machines reach their Redis port without TLS.
+    pub opens_resp: bool,
     /// Where clients reach its nodes.
     pub endpoints: Vec<String>,
     /// Whether they take links by TLS only.
     pub tls: bool,
-    /// If clients reach the cluster only with TLS, the settings with which a new node serves them in
+    /// If clients reach the cluster only with TLS, the listeners with which a new node serves them in
     /// the same way, as for `--set`. Otherwise there are none.
     pub settings: Vec<String>,
 }
@@ -69,12 +69,10 @@ pub fn run(args: &Args) -> Done {
         endpoints.retain(|endpoint| endpoint.starts_with(scheme));
     }
     let cluster = config.cluster.to_string();
-    let tls = config.peer_tls.is_some_and(|tls| tls.required);
-    let (secret, password) = (config.secret, config.password);
-    let keys = Some(config.security.keys.to_file()).filter(|text| !text.is_empty());
-    let metrics_need_login = config.security.metrics_need_login;
-    put(&Token { cluster, secret, keys, metrics_need_login, password, endpoints, tls, settings }
-        .write())?;
+    let tls = config.peer_tls.as_ref().is_some_and(|tls| tls.required);
+    let inherited = Inherited::of(&args.from.loaded()?, &config)?;
+    let (secret, opens_resp) = (config.secret, !config.resp.is_loopback());
+    put(&Token { cluster, secret, inherited, opens_resp, endpoints, tls, settings }.write())?;
     if std::io::stdout().is_terminal() {
         say("\nAnyone with this token can join the cluster and read all its data. On the new \
              machine:");
@@ -94,31 +92,27 @@ fn client_settings(config: &Config) -> Vec<String> {
         return Vec::new();
     }
     let listeners = tls.listeners.iter().filter(|(_, address)| !address.is_loopback());
-    let mut settings = Vec::new();
-    for (name, Address { host, port }) in listeners {
+    let setting = |(name, Address { host, port }): (&&str, &Address)| {
         let everywhere = if host.contains(':') { "[::]" } else { "0.0.0.0" };
-        settings.push(format!("tls.{name}={everywhere}:{port}"));
-        match *name {
-            "http" => settings.push("listen.http_open_to=anyone".into()),
-            "zookeeper" if !config.login_required => {
-                settings.push("listen.zookeeper_open_to=anyone".into());
-            }
-            _ => {}
-        }
-    }
-    settings.extend(config.login_required.then(|| "auth.login=required".into()));
-    let hosts = config.services.get("sql").and_then(|sql| sql.choices.get("account_hosts"));
-    settings.extend(hosts.map(|hosts| format!("sql.account_hosts={hosts}")));
-    settings
+        format!("tls.{name}={everywhere}:{port}")
+    };
+    listeners.map(setting).collect()
 }
 
 impl Token {
+    /// What clients must say.
+    pub fn password(&self) -> Option<String> {
+        match self.inherited.values.get("auth.password") {
+            Some(crate::config::Value::Secret(password)) => Some(password.clone()),
+            _ => None,
+        }
+    }
+
     fn write(&self) -> String {
-        let Token { cluster, secret, keys, metrics_need_login, password, endpoints, tls, settings } =
-            self;
+        let Token { cluster, secret, inherited, opens_resp, endpoints, tls, settings } = self;
         let text = json!({
-            "cluster": cluster, "secret": secret, "password": password, "endpoints": endpoints,
-            "tls": tls, "settings": settings, "keys": keys, "metrics_need_login": metrics_need_login,
+            "cluster": cluster, "secret": secret, "endpoints": endpoints, "tls": tls,
+            "settings": settings, "opens_resp": opens_resp, "inherited": inherited.to_json(),
         });
         format!("{PREFIX}{}", base64::encode(text.to_string().as_bytes()))
     }
@@ -130,6 +124,10 @@ impl Token {
             Failed::new(Exit::Usage, format!("that is not a join token: {why}"))
                 .help("`underpin node token`, run on a node of the cluster, prints one")
         };
+        let other_release = || wrong("another release has made it; use this one on both machines");
+        if text.starts_with("underpin1.") {
+            return Err(other_release());
+        }
         let Some(coded) = text.strip_prefix(PREFIX) else {
             return Err(wrong(&format!("it does not begin with `{PREFIX}`")));
         };
@@ -143,23 +141,12 @@ impl Token {
             items.filter_map(|item| item.as_str().map(str::to_owned)).collect()
         };
         let (endpoints, settings) = (words("endpoints"), words("settings"));
-        let tls = json["tls"] == true;
-        match (word("cluster"), word("secret")) {
-            (Some(cluster), Some(secret)) if !endpoints.is_empty() => {
-                let (password, keys) = (word("password"), word("keys"));
-                let metrics_need_login = json["metrics_need_login"] == true;
-                Ok(Token {
-                    cluster,
-                    secret,
-                    keys,
-                    metrics_need_login,
-                    password,
-                    endpoints,
-                    tls,
-                    settings,
-                })
+        let (tls, opens_resp) = (json["tls"] == true, json["opens_resp"] == true);
+        match (word("cluster"), word("secret"), Inherited::from_json(&json["inherited"])) {
+            (Some(cluster), Some(secret), Some(inherited)) if !endpoints.is_empty() => {
+                Ok(Token { cluster, secret, inherited, opens_resp, endpoints, tls, settings })
             }
-            _ => Err(wrong("it is of another version")),
+            _ => Err(other_release()),
         }
     }
 }
@@ -173,9 +160,14 @@ mod tests {
         let token = Token {
             cluster: "00".into(),
             secret: "ab".into(),
-            keys: Some("cd\nef\n".into()),
-            metrics_need_login: true,
-            password: None,
+            inherited: Inherited {
+                values: ["auth.password=a b", "audit.rotate_bytes=1MiB", "proxies.trusted=::1,::2"]
+                    .map(|flag| crate::config::parse_override(flag).unwrap())
+                    .into(),
+                files: [("secrets.key_file", "cd\nef\n".into())].into(),
+                audit: Some("audit.log".into()),
+            },
+            opens_resp: false,
             endpoints: vec!["db1:6379".into()],
             tls: true,
             settings: vec!["tls.resp=0.0.0.0:6380".into()],

@@ -26,7 +26,8 @@ pub struct Facts<'a> {
     pub action: &'a str,
     /// `None` without a login.
     pub user: Option<&'a str>,
-    pub address: IpAddr,
+    /// `None` behind a proxy that has not named the client, or that is not trusted.
+    pub address: Option<IpAddr>,
     pub is_secure: bool,
     pub now_ms: u64,
     pub sent: &'a Sent,
@@ -159,6 +160,11 @@ impl Key {
         !is_bypass && patterns.iter().any(|pattern| wildcard_matches(pattern, action))
     }
 
+    /// Whether the request has a value for it that the node does not know.
+    pub fn is_unknown(&self, facts: &Facts) -> bool {
+        *self == Key::SourceIp && facts.address.is_none()
+    }
+
     /// Whether another request of the same multipart upload is checked for it.
     pub fn is_checked_elsewhere(&self, facts: &Facts) -> bool {
         self.stage().zip(facts.details.stage).is_some_and(|(own, stage)| own != stage)
@@ -187,7 +193,7 @@ impl Key {
             |pairs: &Pairs, name: &str| Some(pairs.iter().find(|it| it.0 == name)?.1.clone());
         let lock = requested.map(|it| it.lock).unwrap_or_default();
         Vec::from_iter(match self {
-            Key::SourceIp => Some(facts.address.to_canonical().to_string()),
+            Key::SourceIp => facts.address.map(|it| it.to_canonical().to_string()),
             Key::SecureTransport => Some(facts.is_secure.to_string()),
             Key::CurrentTime => Some(time::iso_date(facts.now_ms)),
             Key::EpochTime => Some((facts.now_ms / 1_000).to_string()),

@@ -86,6 +86,7 @@ impl Policy {
         let applies = |statement: &&Statement| {
             let holds = |condition: &Condition| match condition.key.is_checked_elsewhere(facts) {
                 true => statement.effect == Effect::Allow,
+                false if condition.key.is_unknown(facts) => statement.effect == Effect::Deny,
                 false => condition.holds(facts),
             };
             statement.principals.includes(|principal| principal.includes(facts.user))
@@ -356,7 +357,7 @@ mod tests {
             }});
             let policy = Policy::parse(&document.to_string(), Some("b")).unwrap();
             let applies = [Some("alice"), Some("bob"), None].map(|user| {
-                let (action, address) = ("s3:GetObject", [127, 0, 0, 1].into());
+                let (action, address) = ("s3:GetObject", Some([127, 0, 0, 1].into()));
                 let (sent, details) = (&Sent::default(), Details::default());
                 let facts =
                     Facts { action, user, address, is_secure: false, now_ms: 0, sent, details };

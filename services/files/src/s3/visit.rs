@@ -16,7 +16,7 @@ use crate::rules::facts::{Details, Facts, Sent};
 use crate::rules::grantees;
 use crate::rules::policy::{Effect, Policy};
 use kit::{AuditEntry, Caller, Connection};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 /// A permission, and another name under which a policy can deny the same request.
@@ -31,6 +31,7 @@ pub struct Visit<'a> {
     user: Option<String>,
     session: Option<Policy>,
     address: SocketAddr,
+    client_ip: Option<IpAddr>,
     is_secure: bool,
     request_id: u64,
     now_ms: u64,
@@ -108,6 +109,7 @@ impl Api {
             sent: Arc::default(),
             session: None,
             address: connection.address,
+            client_ip: connection.client_ip(),
             is_secure: connection.tls,
             request_id: 0,
             now_ms: self.namespace.now_ms().await?,
@@ -322,7 +324,7 @@ impl Visit<'_> {
 
     fn facts<'a>(&'a self, action: &'a str, details: Details<'a>) -> Facts<'a> {
         let Visit { is_secure, now_ms, .. } = *self;
-        let (user, address) = (self.user.as_deref(), self.address.ip());
+        let (user, address) = (self.user.as_deref(), self.client_ip);
         Facts { action, user, address, is_secure, now_ms, sent: &self.sent, details }
     }
 }

@@ -34,7 +34,7 @@ pub fn open(call: Call, input: Streaming<Bytes>) -> Responses {
         tokio::select! {
             _ = converse(&call, input, &output) => {}
             () = output.closed() => {}
-            () = call.broker.context.until_deleted(&call.caller) => {}
+            () = call.broker.context.until_shut_out(&call.caller) => {}
         }
         call.broker.producers.disconnect(&call.client, &output);
     });

@@ -4,7 +4,7 @@ use super::accounts::{Accounts, failed};
 use super::roles;
 use crate::access;
 use crate::syntax::account::{Identified, Options, Password, Roles, User};
-use crate::users::{self, ANY_HOST, Account, hosts, rule};
+use crate::users::{self, ANY_HOST, Account, Directory, hosts, rule};
 use kit::{Credentials, Denied, LoginKind, UserChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Error, Level, Result};
@@ -120,10 +120,13 @@ pub async fn alter(
         if let Some(chosen) = &options.default_roles {
             roles::set_defaults(accounts, &directory, account, chosen, &mut change)?;
         }
-        if options.requires_tls == Some(true) || options.is_locked == Some(true) {
+        if options.requires_tls == Some(true) {
             warn_of_administrator(accounts, account);
         }
         changes.push((account, change));
+    }
+    if options.is_locked == Some(true) {
+        keep_an_administrator(&directory, &Vec::from_iter(changes.iter().map(|it| it.0)))?;
     }
     for (account, change) in changes {
         accounts.change(&account.user.name, change).await?;
@@ -230,6 +233,23 @@ fn host_rule(accounts: &Accounts<'_>, user: &User, is_enforced: bool) -> String 
         accounts.cx.record(Level::Warning, Error::new(1285, message));
     }
     rule(users::HOST, host)
+}
+
+/// A lock closes every protocol, so nobody could undo that of the last administrator.
+fn keep_an_administrator(directory: &Directory, locked: &[&Account]) -> Result<()> {
+    let can_unlock = |it: &&Account| it.user.administrator && it.user.has_login && !it.is_locked();
+    let stays = |it: &Account| locked.iter().all(|other| other.user.name != it.user.name);
+    match locked.iter().copied().find(can_unlock) {
+        Some(last) if !directory.all().filter(can_unlock).any(stays) => {
+            let message = format!(
+                "Operation ALTER USER failed for {}: no administrator would be left to unlock it; \
+                 create another one first",
+                last.quoted()
+            );
+            Err(Error::new(1396, message))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn warn_of_administrator(accounts: &Accounts<'_>, account: &Account) {

@@ -9,7 +9,7 @@
 //! | `mysql:host:HOST` | the account uses SQL only from this host |
 //! | `mysql:ignoredhost:HOST` | the same on nodes that enforce hosts; it was named while they did not |
 //! | `mysql:name:NAME` | the name in SQL, if it is not that of the user |
-//! | `mysql:require:ssl`, `mysql:account:locked` | REQUIRE SSL and ACCOUNT LOCK |
+//! | `mysql:require:ssl`, `mysql:account:locked` | REQUIRE SSL, and ACCOUNT LOCK, which all protocols obey |
 //! | `mysql:account:role` | it is a role |
 //! | `mysql:role:USER`, `mysql:defaultrole:USER` | it has this role, and activates it at login |
 //!
@@ -158,8 +158,8 @@ impl Directory {
     }
 
     /// The account that a client gets: of those with its name, the one with the narrowest host.
-    pub fn for_login(&self, name: &str, address: IpAddr) -> Option<&Account> {
-        let fitting = self.named(name).filter(|it| hosts::matches(&it.host, address));
+    pub fn for_login(&self, name: &str, address: Option<IpAddr>) -> Option<&Account> {
+        let fitting = self.named(name).filter(|it| it.is_for(address));
         fitting.max_by_key(|it| hosts::narrowness(&it.host))
     }
 
@@ -228,8 +228,13 @@ impl Account {
 
     /// Why a connection is not one from which the account may use SQL.
     pub fn objection(&self, connection: &Connection) -> Option<&'static str> {
-        if !hosts::matches(&self.host, connection.address.ip()) {
-            return Some("the account is for another host");
+        if !self.is_for(connection.client_ip()) {
+            return Some(match connection.is_address_known {
+                true => "the account is for another host",
+                false => {
+                    "the account is for one host, and a proxy hides the client's; see [proxies]"
+                }
+            });
         }
         (self.has(REQUIRES_TLS) && !connection.tls).then_some("the account requires TLS")
     }
@@ -240,11 +245,20 @@ impl Account {
         let denied = format!("Access denied for user '{name}'@'{host}'");
         match self.objection(connection) {
             Some(why) => Err(Error::new(1045, format!("{denied}: {why}"))),
-            None if self.has(LOCKED) => {
-                Err(Error::new(3118, format!("{denied}. Account is locked.")))
-            }
+            None if self.has(LOCKED) => Err(self.locked(connection)),
             None => Ok(()),
         }
+    }
+
+    /// The error for a login while the account is locked.
+    pub fn locked(&self, connection: &Connection) -> Error {
+        let (name, host) = (&self.name, connection.address.ip());
+        Error::new(3118, format!("Access denied for user '{name}'@'{host}'. Account is locked."))
+    }
+
+    /// Whether its host covers a client's address, which may be unknown.
+    fn is_for(&self, address: Option<IpAddr>) -> bool {
+        address.map_or(self.host == ANY_HOST, |address| hosts::matches(&self.host, address))
     }
 
     /// A caller with its user's rights.
@@ -267,6 +281,7 @@ pub fn rule(prefix: &str, value: &str) -> String {
 pub fn own_connection(address: SocketAddr) -> Connection {
     Connection {
         address,
+        is_address_known: true,
         certified_user: None,
         certified_incarnation: None,
         proxies: None,

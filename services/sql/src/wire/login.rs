@@ -8,7 +8,7 @@ use super::packet::Packets;
 use super::reply;
 use crate::engine::Engine;
 use crate::session::Session;
-use crate::users::Account;
+use crate::users::{Account, LOCKED};
 use kit::quota::{Exceeded, Limit};
 use kit::{Caller, Connection, Credentials, Denied};
 use ring::rand::{SecureRandom, SystemRandom};
@@ -31,6 +31,19 @@ pub struct Greeting {
     nonce: Nonce,
 }
 
+/// Why a login has failed.
+enum Refusal {
+    Denied(Denied),
+    /// The proof was right, so the client may hear that its account is locked.
+    Locked(Error),
+}
+
+impl From<Denied> for Refusal {
+    fn from(denied: Denied) -> Refusal {
+        Refusal::Denied(denied)
+    }
+}
+
 /// Checks a client's proof, and opens its session.
 pub async fn open_session(
     engine: &Arc<Engine>,
@@ -51,9 +64,12 @@ pub async fn open_session(
     // Some clients send a single NUL for an empty password.
     let has_proof = login.proof.len() > 1;
     let user = String::from_utf8_lossy(&login.user).into_owned();
-    let caller = authenticate(engine, peer, &greeting.nonce, &login).await.map_err(|denied| {
+    let caller = authenticate(engine, peer, &greeting.nonce, &login).await.map_err(|refusal| {
         engine.statistics.refused_logins.add(1);
-        denial(&denied, &user, peer, has_proof)
+        match refusal {
+            Refusal::Denied(denied) => denial(&denied, &user, peer, has_proof),
+            Refusal::Locked(error) => error,
+        }
     })?;
     if let Some(account) = engine.users.recent(&caller).of(&caller) {
         account.admit(peer).inspect_err(|_| engine.statistics.refused_logins.add(1))?;
@@ -104,16 +120,21 @@ async fn authenticate(
     peer: &Connection,
     nonce: &Nonce,
     login: &Login,
-) -> Result<Caller, Denied> {
+) -> Result<Caller, Refusal> {
     let (context, users) = (&engine.context, engine.context.users());
+    let name = String::from_utf8_lossy(&login.user);
+    let refusal = |proven: Option<&Account>, denied| match proven.filter(|it| it.has(LOCKED)) {
+        Some(account) => Refusal::Locked(account.locked(peer)),
+        None => Refusal::Denied(denied),
+    };
     if peer.certified_user.as_ref() == Some(&login.user) {
-        return context.login_as(LOGIN, peer, Credentials::None).await;
+        let result = context.login_as(LOGIN, peer, Credentials::None).await;
+        return result.map_err(|denied| refusal(engine.users.recent_for(&name).get(&name), denied));
     }
     // The call waits until the node knows the users, so it comes before the list is read.
     let (mut user, mut verifiers) = (&login.user[..], users.verifiers(peer, &login.user).await?);
-    let name = String::from_utf8_lossy(&login.user);
     let directory = engine.users.recent_for(&name);
-    if let Some(account) = directory.for_login(&name, peer.address.ip()) {
+    if let Some(account) = directory.for_login(&name, peer.client_ip()) {
         user = account.user.name.as_bytes();
     } else if user.is_empty()
         || (user == b"root" && context.is_dev() && directory.get("root").is_none())
@@ -134,7 +155,9 @@ async fn authenticate(
     let is_in_place = account.is_none_or(|it| is_named(it) && it.objection(peer).is_none());
     let result = context.finish_login(LOGIN, peer, user, valid && is_in_place).await;
     let denial = |denied| if verifiers.incomplete { Denied::NoVerifier } else { denied };
-    result.map_err(denial)?.of_incarnation(verifiers.incarnation)
+    let proven = account.filter(|_| valid && is_in_place);
+    let caller = result.map_err(|denied| refusal(proven, denial(denied)))?;
+    Ok(caller.of_incarnation(verifiers.incarnation)?)
 }
 
 fn denial(denied: &Denied, user: &str, peer: &Connection, has_proof: bool) -> Error {

@@ -3,6 +3,7 @@
 use super::acl_log::{self, Reason};
 use super::audit;
 use super::shared::Server;
+use crate::guard::is_locked;
 use crate::resp::conn::Conn;
 use crate::resp::conn::origin::Origin;
 use base::Time;
@@ -36,10 +37,14 @@ pub fn introduce(conn: &mut Conn, server: &Server, now: Time, visitor: Visitor) 
 /// Sets the user that a connection has before it logs in.
 pub fn set_initial_user(conn: &mut Conn, server: &Server) {
     let user = conn.origin.certified.as_ref().and_then(|name| server.guard.user(name));
+    // A service has judged its own login, and SQL runs the programs of a locked definer.
+    let is_of_service = conn.origin.incarnation.is_some() && !conn.origin.http;
     match user.filter(|user| {
         conn.origin.incarnation.is_none_or(|incarnation| incarnation == user.incarnation)
     }) {
-        Some(user) if user.on => conn.state.log_in(&user.name, user.incarnation),
+        Some(user) if user.on && (is_of_service || !is_locked(user)) => {
+            conn.state.log_in(&user.name, user.incarnation);
+        }
         _ => conn.state.admitted = server.guard.is_open(DEFAULT, conn.origin.anonymous),
     }
 }

@@ -12,6 +12,7 @@
 
 use super::access;
 use super::shared::Server;
+use crate::guard::is_locked;
 use crate::resp::conn::Conn;
 use crate::resp::table::{self, WRITE};
 use api::channel::Kind;
@@ -32,7 +33,9 @@ pub fn must_close(conn: &Conn, server: &Server, before: &User) -> bool {
         };
         is_denied(&[command.into(), name.clone()])
     });
+    let is_now_locked = server.user(&conn.state).is_some_and(|user| is_locked(user));
     access::is_deleted(conn, server)
+        || conn.state.admitted && is_now_locked && !is_locked(before)
         || lost_channel
         || server.monitors.contains(&conn.id) && is_denied(&["monitor".into()])
         || conn.tracking.is_some()

@@ -8,7 +8,7 @@ use super::latency::Latency;
 use super::pause::Pause;
 use super::slowlog::Slowlog;
 use super::stats::Stats;
-use crate::guard::Guard;
+use crate::guard::{Guard, is_locked};
 use crate::resp::conn::Conn;
 use crate::resp::conn::settings::State;
 use crate::resp::options::Options;
@@ -121,6 +121,11 @@ impl Server {
                 self.guard.living(&conn.state.user, conn.state.incarnation),
             ) {
                 (_, None) => gone.push(conn.id),
+                (Some(before), Some(user))
+                    if conn.state.admitted && is_locked(user) && !is_locked(before) =>
+                {
+                    gone.push(conn.id);
+                }
                 (Some(before), Some(user)) if before != user => {
                     if before.quota != user.quota {
                         conn.usage.due = Mono(0);
