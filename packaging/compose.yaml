@@ -1,7 +1,7 @@
 # Three nodes, each in a container of its own and without TLS. Create the secrets once, and start them:
 #
-#   printf 'CLUSTER_ID=%s\nCLUSTER_SECRET=%s\nUNDERPIN_PASSWORD=%s\n' \
-#     $(openssl rand -hex 16) $(openssl rand -hex 32) $(openssl rand -hex 16) > .env
+#   printf 'CLUSTER_ID=%s\nCLUSTER_SECRET=%s\nSECRETS_KEY=%s\nUNDERPIN_PASSWORD=%s\n' \
+#     $(openssl rand -hex 16) $(openssl rand -hex 32) $(openssl rand -hex 32) $(openssl rand -hex 16) > .env
 #   docker compose up --wait
 #
 # Other containers of this project connect to underpin-1, underpin-2 and underpin-3, and log in as
@@ -14,7 +14,7 @@ x-node: &node
   # An empty volume is formatted only if the other nodes confirm that this node is new.
   command:
     - |
-      (umask 077 && echo "$$CLUSTER_SECRET" > /tmp/secret)
+      (umask 077 && echo "$$CLUSTER_SECRET" > /tmp/secret && echo "$$SECRETS_KEY" > /tmp/key)
       underpin node bootstrap --config /dev/null &
       trap 'kill $$!; wait; exit 1' TERM
       wait $$!
@@ -23,9 +23,18 @@ x-node: &node
 # Each setting of the configuration file is also a variable UNDERPIN_SECTION__KEY.
 x-settings: &settings
   CLUSTER_SECRET: ${CLUSTER_SECRET:?create .env as compose.yaml describes}
+  SECRETS_KEY: ${SECRETS_KEY:?add it to .env as compose.yaml describes}
   UNDERPIN_CLUSTER__ID: ${CLUSTER_ID:?create .env as compose.yaml describes}
   UNDERPIN_AUTH__PASSWORD: ${UNDERPIN_PASSWORD:?create .env as compose.yaml describes}
   UNDERPIN_AUTH__LOGIN: required
+  UNDERPIN_AUTH__METRICS: login
+  UNDERPIN_SECRETS__KEY_FILE: /tmp/key
+  UNDERPIN_AUDIT__FILE: /data/node/audit.log
+  UNDERPIN_AUDIT__ROTATE_BYTES: 128 MiB
+  UNDERPIN_AUDIT__KEY_WRITES: "off"
+  # The three nodes share one host, but each would size itself for all of it.
+  UNDERPIN_STORAGE__MEMORY_BYTES: ${NODE_MEMORY:-1 GiB}
+  UNDERPIN_LIMITS__IO_THREADS: "0"
   UNDERPIN_CLUSTER__SECRET_FILE: /tmp/secret
   UNDERPIN_CLUSTER__PEERS: 1=underpin-1:7400,2=underpin-2:7400,3=underpin-3:7400
   UNDERPIN_NODE__DATA: /data/node

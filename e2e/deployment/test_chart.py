@@ -45,6 +45,17 @@ def test_each_node_advertises_its_own_address(plane):
         assert ("Service", f"underpin-{n}") in objects
 
 
+def test_the_chart_turns_on_what_init_does(plane):
+    plane.succeed("underpin init")
+    written = tomllib.loads((plane.work / "underpin.toml").read_text())
+    objects = yaml.safe_load_all(plane.succeed(f"helm template underpin {CHART}"))
+    [files] = [it["data"] for it in objects if it["kind"] == "ConfigMap"]
+    config = tomllib.loads(files["underpin-0.toml"])
+    for section in ["auth", "secrets", "audit", "sql"]:
+        for key, value in written[section].items():
+            assert config[section][key] == value or key.endswith("file"), key
+
+
 @pytest.mark.parametrize(
     ("flags", "error"),
     [

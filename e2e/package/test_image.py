@@ -161,7 +161,7 @@ def test_the_compose_file_forms_a_cluster_that_outlives_a_node(package, tmp_path
     shutil.copy(package("compose.yaml"), tmp_path)
     cluster, secret, password = secrets.token_hex(16), secrets.token_hex(32), secrets.token_hex(16)
     variables = f"CLUSTER_ID={cluster}\nCLUSTER_SECRET={secret}\nUNDERPIN_PASSWORD={password}\n"
-    (tmp_path / ".env").write_text(variables)
+    (tmp_path / ".env").write_text(f"{variables}SECRETS_KEY={secrets.token_hex(32)}\n")
     own = {name: it for name, it in os.environ.items() if not name.startswith("UNDERPIN_")}
     run("podman-compose", "-p", "p", "up", "--detach", cwd=tmp_path, env=own)
     hosts = [f"underpin-{node}" for node in (1, 2, 3)]

@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 SHOP = Path(__file__).parents[2] / "examples/shop"
@@ -17,6 +18,14 @@ def run(*words, **options):
 
 def test_the_checksums_match(package):
     assert run("sha256sum", "--check", "SHA256SUMS", cwd=package(".whl").parent).count("OK") == 5
+
+
+def test_the_packages_have_the_licenses_of_the_dependencies(package):
+    name = "THIRD-PARTY-LICENSES"
+    assert any(it.endswith(name) for it in zipfile.ZipFile(package(".whl")).namelist())
+    assert name in run("tar", "-tf", package(".tar.gz"))
+    assert name in run("dpkg-deb", "--contents", package(".deb"))
+    assert "ca-certificates" in run("dpkg-deb", "--field", package(".deb"), "Depends")
 
 
 def test_the_shop_runs_and_passes_its_tests(package, tmp_path):

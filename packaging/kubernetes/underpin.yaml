@@ -2,7 +2,8 @@
 # clients outside Kubernetes, and the archiver. Create the secrets first:
 #
 #   kubectl create secret generic underpin --from-literal=id=$(openssl rand -hex 16) \
-#     --from-literal=secret=$(openssl rand -hex 32) --from-literal=password=$(openssl rand -hex 16)
+#     --from-literal=secret=$(openssl rand -hex 32) --from-literal=key=$(openssl rand -hex 32) \
+#     --from-literal=password=$(openssl rand -hex 16)
 #   kubectl apply -f underpin.yaml
 #
 # Clients connect to underpin-clients, and log in as "default" or as a user that you have created.
@@ -43,6 +44,19 @@ data:
     [auth]
     password_file = "/run/underpin/password"
     login = "required"
+    metrics = "login"
+
+    [secrets]
+    key_file = "/run/underpin/key"
+
+    [audit]
+    file = "/data/node/audit.log"
+    rotate_bytes = "128 MiB"
+    key_writes = "off"
+
+    [storage]
+    # As much as the pod requests. Without a limit, it would size itself for the whole machine.
+    memory_bytes = "1 GiB"
 
     [sql]
     account_hosts = "enforce"

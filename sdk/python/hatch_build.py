@@ -18,3 +18,5 @@ class BinaryHook(BuildHookInterface):
             build_data["tag"] = f"py3-none-manylinux_2_17_{machine}.musllinux_1_1_{machine}"
             build_data["pure_python"] = False
             build_data["shared_scripts"] = {binary: "underpin"}
+            licenses = os.environ["UNDERPIN_WHEEL_LICENSES"]
+            build_data["extra_metadata"] = {licenses: os.path.basename(licenses)}

@@ -35,8 +35,8 @@ impl StatefulSet {
                 let text = set.localized(pod, &lines.collect::<Vec<_>>().join("\n"));
                 fs::write(set.root(pod).join("etc/underpin").join(name), text).unwrap();
             }
-            for name in ["secret", "password"] {
-                fs::write(set.root(pod).join("run/underpin").join(name), name.repeat(8)).unwrap();
+            for name in ["secret", "key", "password"] {
+                fs::write(set.root(pod).join("run/underpin").join(name), name.repeat(16)).unwrap();
             }
         }
         set

@@ -11,7 +11,7 @@ imagePullSecrets: []
 # The number of nodes, from 1 to 9. It cannot be changed after the installation.
 nodes: 3
 
-# A Secret with the keys id, secret and password. By default it has the name of the release.
+# A Secret with the keys id, secret, key and password. By default it has the name of the release.
 secretName: ""
 
 # The protocols to serve besides Redis and HTTP. RocketMQ's clients use grpc.

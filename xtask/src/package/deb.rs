@@ -1,7 +1,7 @@
 //! The Debian package: the binary, its manual and completions, the unit that runs nodes, alerts and a
 //! dashboard. `dpkg-deb` does the rest.
 
-use super::{install, output, version, word, write};
+use super::{install, install_licenses, output, version, word, write};
 use crate::{root, target};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,6 +37,7 @@ pub(super) fn build(
     for (from, to) in FILES {
         install(&root().join(from), &folder.join(to), 0o644)?;
     }
+    install_licenses(&folder.join("usr/share/doc/underpin"))?;
     for (shell, to) in COMPLETIONS {
         let script = output(Command::new(binary).args(["completions", shell]))?;
         write(&folder.join(to), &script, 0o644)?;
@@ -66,7 +67,7 @@ fn control(architecture: &str, version: &str, size_kib: &str) -> String {
     format!(
         "Package: underpin\nVersion: {version}\nArchitecture: {architecture}\n\
          Installed-Size: {size_kib}\nSection: database\nPriority: optional\n\
-         Maintainer: Underpin <underpin@localhost>\nDepends: passwd\n\
+         Maintainer: Underpin <underpin@localhost>\nDepends: ca-certificates, passwd\n\
          Description: the distributed foundation of a backend, in one binary\n \
          A replicated cluster that serves the protocols of Redis, ZooKeeper, Kafka,\n \
          MySQL and S3.\n"

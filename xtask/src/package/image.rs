@@ -4,7 +4,7 @@
 //! file and the Helm chart need a shell. Podman only copies files here, so it need not be able to run
 //! a container.
 
-use super::{install, output, version, write};
+use super::{install, install_licenses, output, version, write};
 use crate::debian::need_all;
 use crate::{root, target};
 use std::fs;
@@ -63,6 +63,7 @@ fn fill(binary: &Path, context: &Path) -> Result<(), String> {
     install(&root().join("packaging/Containerfile"), &context.join("Containerfile"), 0o644)?;
     install(binary, &system.join("usr/bin/underpin"), 0o755)?;
     install(&root().join("LICENSE"), &system.join("usr/share/doc/underpin/copyright"), 0o644)?;
+    install_licenses(&system.join("usr/share/doc/underpin"))?;
     install("/bin/busybox".as_ref(), &system.join("bin/busybox"), 0o755)?;
     install(BUSYBOX_LICENSE.as_ref(), &system.join("usr/share/doc/busybox/copyright"), 0o644)?;
     for (path, text) in ACCOUNTS {

@@ -3,6 +3,7 @@
 
 mod deb;
 mod image;
+mod licenses;
 mod tarball;
 mod trial;
 mod wheel;
@@ -92,6 +93,12 @@ fn output(command: &mut Command) -> Result<Vec<u8>, String> {
         Ok(output) => Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr))),
         Err(error) => Err(format!("{command:?}: {error}")),
     }
+}
+
+/// Writes the licenses of the dependencies into a folder, and returns the file.
+fn install_licenses(folder: &Path) -> Result<PathBuf, String> {
+    let file = folder.join(licenses::NAME);
+    write(&file, licenses::text()?.as_bytes(), 0o644).map(|()| file)
 }
 
 fn install(from: &Path, to: &Path, mode: u32) -> Result<(), String> {

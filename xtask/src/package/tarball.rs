@@ -1,6 +1,6 @@
 //! A tarball for any Linux distribution. Its binary is linked statically, so it needs no C library.
 
-use super::{install, output, version};
+use super::{install, install_licenses, output, version};
 use crate::root;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,6 +19,7 @@ pub(super) fn build(binary: &Path, into: &Path) -> Result<PathBuf, String> {
     for file in FILES {
         install(&root().join(file), &folder.join(file), 0o644)?;
     }
+    install_licenses(&folder)?;
     let tarball = format!("{name}.tar.gz");
     let mut tar = Command::new("tar");
     tar.args(["--owner=0", "--group=0", "--sort=name", "-czf", &tarball, &name]);

@@ -62,7 +62,7 @@ fn bootstrap(debian: &Path) -> Result<(), String> {
     let unfinished = debian.with_extension("unfinished");
     remove(&unfinished)?;
     let script = ". /etc/os-release && mkdir -p \"$1\" && debootstrap --variant=minbase \
-                  --include=systemd,dbus,redis-tools,curl \"$VERSION_CODENAME\" \"$1\" >&2";
+                  --include=systemd,dbus,redis-tools,curl,ca-certificates \"$VERSION_CODENAME\" \"$1\" >&2";
     output(Command::new("sh").args(["-c", script, "sh"]).arg(&unfinished))?;
     fs::rename(&unfinished, debian).map_err(|error| format!("{}: {error}", debian.display()))
 }

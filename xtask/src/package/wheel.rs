@@ -1,6 +1,6 @@
 //! The Python package as a wheel that carries the binary. `sdk/python/hatch_build.py` puts it in.
 
-use super::{install, output, version};
+use super::{install, install_licenses, output, version};
 use crate::debian::need;
 use crate::{root, target};
 use std::fs;
@@ -15,6 +15,7 @@ pub(super) fn build(binary: &Path, into: &Path) -> Result<PathBuf, String> {
     // The wheel takes over the file's mode.
     install(binary, &folder.join("underpin"), 0o755)?;
     let mut pip = Command::new("python3");
+    pip.env("UNDERPIN_WHEEL_LICENSES", install_licenses(&folder)?);
     pip.args(["-m", "pip", "wheel", "--no-deps", "--wheel-dir"]).arg(folder.join("built"));
     output(
         pip.arg(root().join("sdk/python")).env("UNDERPIN_WHEEL_BINARY", folder.join("underpin")),

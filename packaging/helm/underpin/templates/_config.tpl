@@ -24,7 +24,9 @@
 {{- $config := dict
   "node" (dict "id" (add1 $pod) "data" "/data/node")
   "listen" (dict "peer" "0.0.0.0:7400" "http_open_to" "anyone" "resp_advertised" (printf "%s:%v" $host $ports.resp))
-  "auth" (dict "login" "required" "password_file" "/run/underpin/password")
+  "auth" (dict "login" "required" "password_file" "/run/underpin/password" "metrics" "login")
+  "secrets" (dict "key_file" "/run/underpin/key")
+  "audit" (dict "file" "/data/node/audit.log" "rotate_bytes" "128 MiB" "key_writes" "off")
   "sql" (dict "account_hosts" "enforce") }}
 {{- if $values.tls.secretName }}
 {{- $files := dict "certificate" "/run/underpin-tls/tls.crt" "key" "/run/underpin-tls/tls.key" }}
