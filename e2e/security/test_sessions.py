@@ -3,9 +3,10 @@
 import contextlib
 import http.client
 import json
+import struct
 import time
 
-from cluster import HOST, PATIENCE, ask, is_open, until
+from cluster import HOST, PATIENCE, ask, connect, is_open, until
 from test_logins import begin
 
 
@@ -30,6 +31,25 @@ def assert_ends_without_data(stream):
             assert not line.startswith(b"data:") and time.monotonic() < deadline, line
 
 
+def open_tree(cluster, session):
+    """A connection that has been upgraded to ZooKeeper's protocol, and has a session there."""
+    stream = connect(cluster.ports["http"])
+    headers = session | {"Host": HOST, "Connection": "upgrade", "Upgrade": "zookeeper"}
+    headers |= {"Content-Type": "application/json", "Content-Length": 2}
+    lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+    stream.sendall(f"POST /v1/tree/session HTTP/1.1\r\n{lines}\r\n{{}}".encode())
+    assert b" 101 " in stream.recv(1000)
+    stream.sendall(struct.pack(">iiqiqi16s", 44, 0, 0, 40_000, 0, 16, b""))
+    assert stream.recv(1000)
+    return stream
+
+
+def answers_a_ping(tree):
+    with contextlib.suppress(ConnectionError):
+        tree.sendall(struct.pack(">iii", 8, -2, 11))
+        return tree.recv(1000)
+
+
 def test_running_requests_end_with_their_session(make):
     cluster = make().start()
     cluster.add_user("ann", "~*", "+@all")
@@ -38,11 +58,14 @@ def test_running_requests_end_with_their_session(make):
     version = json.loads(ask(cluster.ports["http"], "GET /v1/watch?key=k", session)[1])["version"]
     poll = send(cluster, session, f"GET /v1/watch?key=k&after={version}&wait=200")
     blocked = send(cluster, session, "POST /v1/redis", '["BLPOP", "list", "0"]')
+    tree = open_tree(cluster, session)
+    assert answers_a_ping(tree)
     cluster.succeed("user", "set", "ann", "resetpass", ">another")
     until("the end", lambda: ask(cluster.ports["http"], "GET /v1/session", session)[0] == 401)
     cluster.succeed("kv", "set", "k", "after the new password")
     assert_ends_without_data(stream)
     assert [it.getresponse().status for it in [poll, blocked]] == [401, 401]
+    until("the end of the upgraded connection", lambda: not answers_a_ping(tree))
 
     # A request that changes its own user's password is still answered.
     session, _ = begin(cluster, "ann", "another")

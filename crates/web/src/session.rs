@@ -64,7 +64,9 @@ pub(crate) async fn resume(site: &Site, request: &mut Request) -> Result<Option<
     connection.certified_user = Some(session.user.clone());
     connection.certified_incarnation = Some(session.incarnation);
     request.extensions_mut().insert(session);
-    Ok(Some(Held { sessions: Arc::clone(sessions), token }))
+    let held = Held { sessions: Arc::clone(sessions), token };
+    request.extensions_mut().insert(held.clone());
+    Ok(Some(held))
 }
 
 /// `POST /v1/session`. It needs the password, so that no session can prolong itself.

@@ -23,7 +23,7 @@ const RECHECK: Duration = Duration::from_millis(500);
 /// How long a write may go on after the end of its session.
 pub(crate) const GRACE: Duration = Duration::from_secs(2);
 
-/// The token of a running request.
+/// The token of a running request. It is also an extension, for a route that outlives its answer.
 #[derive(Clone)]
 pub(crate) struct Held {
     pub sessions: Arc<dyn Sessions>,
@@ -74,7 +74,8 @@ impl Held {
         self.sessions.resume(&self.token).is_ok()
     }
 
-    async fn ended(self) {
+    /// Returns soon after the session has ended.
+    pub(crate) async fn ended(self) {
         sleep(RECHECK).await;
         while self.is_valid() {
             sleep(RECHECK).await;

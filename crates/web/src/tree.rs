@@ -20,6 +20,7 @@
 
 use crate::password::permit;
 use crate::redis::{Unanswered, json_response, read, word, words};
+use crate::session_end::Held;
 use crate::watch::text_or_base64;
 use crate::{Client, Site};
 use axum::Router;
@@ -29,6 +30,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use base::Bytes;
+use futures_util::future::OptionFuture;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -99,10 +101,14 @@ async fn session(
         return Err((StatusCode::UPGRADE_REQUIRED, protocol, text).into_response());
     }
     let visitor = Visitor { user: Some(login.user()), ..login.visitor(&site, client) };
+    let ended = OptionFuture::from(head.extensions.get().cloned().map(Held::ended));
     tokio::spawn(async move {
         let stream = TokioIo::new(upgraded.await.ok()?);
-        // An error here is the client's: it broke off.
-        site.nodes[0].serve_stream(GATEWAY, visitor, client.from, stream).await.ok()
+        tokio::select! {
+            // An error here is the client's: it broke off.
+            served = site.nodes[0].serve_stream(GATEWAY, visitor, client.from, stream) => served.ok(),
+            Some(()) = ended => None,
+        }
     });
     Ok((StatusCode::SWITCHING_PROTOCOLS, protocol).into_response())
 }
