@@ -17,7 +17,7 @@ const PREFIXES: [&str; 6] = ["licen", "copying", "copyright", "notice", "unlicen
 pub(super) fn text() -> Result<String, String> {
     let mut list = String::from(
         "The program underpin contains Rust's standard library (MIT OR Apache-2.0), the GNU C \
-         Library,\nand these crates. Their licenses and notices follow the list.\n\n",
+         Library,\nand code of these crates. Their licenses and notices follow the list.\n\n",
     );
     let (folders, mut texts) = (folders()?, BTreeMap::<String, BTreeSet<String>>::new());
     for (name, license) in crates()? {
@@ -37,8 +37,9 @@ pub(super) fn text() -> Result<String, String> {
 
 /// `NAME-VERSION` of each crate from a registry that the binary uses, with its license's name.
 fn crates() -> Result<BTreeMap<String, String>, String> {
+    // Lua's sources come from a dependency of a build script.
     let mut tree = cargo(&["tree", "--locked", "--package", "underpin", "--prefix", "none"]);
-    let tree = output(tree.args(["--edges", "normal,no-proc-macro", "--format", "{p}|{l}"]))?;
+    let tree = output(tree.args(["--edges", "normal,build,no-proc-macro", "--format", "{p}|{l}"]))?;
     let entry = |line: &str| {
         let (package, license) = line.trim_end_matches(" (*)").split_once('|')?;
         // A path follows the version of our own crates.
@@ -63,9 +64,13 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let mut files = Vec::new();
     for entry in entries.flatten() {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().to_lowercase());
+        let is_of_lua = name == "lua.h" && folder.to_string_lossy().contains("/lua-5.1");
         if path.is_dir() {
             files.extend(files_in(&path)?);
-        } else if PREFIXES.iter().any(|it| name.starts_with(it)) || folder.ends_with("LICENSES") {
+        } else if PREFIXES.iter().any(|it| name.starts_with(it))
+            || folder.ends_with("LICENSES")
+            || is_of_lua
+        {
             files.push(path);
         }
     }
@@ -74,7 +79,10 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
 
 fn read(file: &Path) -> Result<String, String> {
     let bytes = fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
-    Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
+    let text = String::from_utf8_lossy(&bytes);
+    // Lua's license is the last comment of its header.
+    let start = text.rfind("/*****").filter(|_| file.ends_with("lua.h")).unwrap_or(0);
+    Ok(text[start..].trim().to_owned())
 }
 
 #[cfg(test)]
