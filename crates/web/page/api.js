@@ -27,6 +27,8 @@ export async function login(user, password) {
   sessionStorage.setItem(KEPT, JSON.stringify({ user: session.user, token: session.token }));
 }
 
+export const forgetSession = () => sessionStorage.removeItem(KEPT);
+
 /** Ends the session on all nodes, so that no copy of its token works. */
 export async function logout() {
   isLeaving = true;
@@ -36,7 +38,7 @@ export async function logout() {
     // With 401, the session has already ended.
     if (error.status !== 401) throw error;
   } finally {
-    sessionStorage.removeItem(KEPT);
+    forgetSession();
   }
 }
 

@@ -90,7 +90,7 @@ function ask(why) {
   sayHealth("", "");
   page.replaceChildren(login(why));
   document.getElementById("who").replaceChildren();
-  api.logout();
+  api.forgetSession();
 }
 
 function admit() {
