@@ -163,15 +163,16 @@ def test_an_interrupted_restore_continues(tmp_path):
     with Cluster(tmp_path) as cluster, Cluster(tmp_path) as restored:
         sample.fill(cluster)
         cluster.run("archive", "run", archive, "--once")
-        # The largest pack of the point has the keys, which come first.
-        packs = sorted(archive.glob("data/*"), key=lambda pack: pack.stat().st_size)[:-1]
-        for pack in packs:
+        # A restore reads the users before it writes anything, and the files after the keys.
+        for pack in sorted(archive.glob("data/*")):
             shutil.move(pack, tmp_path)
+            if "of a file" in underpin("archive", "verify", archive, code=1):
+                break
+            shutil.move(tmp_path / pack.name, pack)
         restore = ["archive", "restore", archive, "--time=latest"]
         assert "is missing" in restored.run(*restore, code=1)
         assert restored.redis().exists("hash")
-        for pack in packs:
-            shutil.move(tmp_path / pack.name, pack)
+        shutil.move(tmp_path / pack.name, pack)
         sample.change(cluster)
         cluster.run("archive", "run", archive, "--once")
         is_held = threading.Event()
