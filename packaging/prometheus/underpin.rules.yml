@@ -192,7 +192,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} global transactions are stuck"
-          description: "A participant keeps failing. Run `underpin txn list --status stuck`, repair the participant, and retry."
+          description: "A participant keeps failing. Run `underpin txn list --status stuck`, repair the participant, and retry. After a restore, see `underpin status`."
       - alert: UnderpinReplicaBehind
         expr: max(underpin_sql_replica_lag_seconds) > 60
         for: 5m

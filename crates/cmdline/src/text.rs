@@ -9,7 +9,8 @@ pub fn read(path: &Path) -> std::io::Result<String> {
     decode(std::fs::read(path)?)
 }
 
-fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
+/// The same for the bytes of a file.
+pub fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
     let marked = Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
     if let Some(encoding) = marked.or_else(|| without_mark(&bytes)) {
         let (text, _, wrong) = encoding.decode(&bytes);

@@ -25,6 +25,7 @@
 //! | [`quota`] | a user's limits on connections, requests and bytes |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
+//! | [`paused`] | the work that a restored cluster leaves alone until it is resumed |
 //! | [`extract`] | how one of its tables, topics or other things is restored alone |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
 //! | [`testing`] | nodes in memory, for a service's own tests |
@@ -40,6 +41,7 @@ pub mod extract;
 mod hooks;
 pub mod http;
 pub mod metrics;
+pub mod paused;
 pub mod proxy;
 pub mod quota;
 pub mod restore;

@@ -33,6 +33,8 @@ pub enum Rule {
     Whole(Whole),
     /// Some mixed rows outlive what they belong to.
     Leftovers(Leftovers),
+    /// Some rows set off work that acts on other systems, and is restored paused.
+    Paused(crate::paused::Work),
 }
 
 /// Things with random ids, such as topics, whose rows are purged some time after their deletion.
@@ -52,7 +54,8 @@ pub struct Leftovers {
     pub defines: fn(&[u8], Bytes) -> Option<u128>,
     /// The id of the thing to which another key belongs, given the name of its bucket.
     pub owner: fn(&str, &[u8]) -> Option<u128>,
-    /// Purges those of these things that do not exist. No purge of them may go on afterwards.
+    /// Purges those of these things that do not exist. No purge of them may go on afterwards, and
+    /// no deletion that has timed out may take effect. For that, a restore first calls it with none.
     pub purge: fn(&dyn Session, &[u128]) -> Result<(), Failed>,
 }
 

@@ -50,6 +50,7 @@ enum Noun {
     /// interrupted, run the same command again to continue it. Use --only to restore one table,
     /// topic or other part, and --merge to restore everything into a cluster that has data.
     Restore(WithBackupHooks<backup::Restore>),
+    Resume(backup::Resume),
     #[command(subcommand)]
     Archive(ArchiveVerb),
     Import(redis::Import),
@@ -167,6 +168,7 @@ fn run(noun: Noun) -> Done {
         Noun::Restore(WithBackupHooks { args, hooks }) => {
             backup::restore(&args, &hooks, dev::with_temporary_node)
         }
+        Noun::Resume(args) => backup::resume(&args),
         Noun::Archive(verb) => match verb {
             ArchiveVerb::Run(WithBackupHooks { args, hooks }) => archive::run(&args, &hooks),
             ArchiveVerb::Restore(WithBackupHooks { args, hooks }) => {

@@ -14,18 +14,18 @@ use tools::redis::Import;
 pub fn run(args: &Import) -> Done {
     let for_kafka = [&args.topics, &args.source_registry, &args.source_mechanism];
     let has_kafka_flags = for_kafka.iter().any(|flag| flag.is_some());
-    let has_mysql_flags =
-        args.check || args.accept_uncertain || !args.only.is_empty() || !args.except.is_empty();
+    let has_mysql_flags = args.check || !args.only.is_empty() || !args.except.is_empty();
     let misplaced = |why| Err(Failed::new(Exit::Usage, why));
     match args.from.split_once("://").map(|(scheme, _)| scheme) {
         Some("kafka" | "kafkas") if !has_mysql_flags => import_kafka(args),
         Some("mysql") if !has_kafka_flags => import_mysql(args),
         scheme if has_mysql_flags && scheme != Some("mysql") => {
-            misplaced("--only, --except, --check and --accept-uncertain are only for MySQL")
+            misplaced("--only, --except and --check are only for MySQL")
         }
         _ if has_kafka_flags => {
             misplaced("--topics, --source-registry and --source-mechanism are only for Kafka")
         }
+        _ if args.accept_uncertain => misplaced("--accept-uncertain is only for MySQL and Kafka"),
         _ => tools::redis::import(args),
     }
 }
@@ -46,6 +46,7 @@ fn import_kafka(args: &Import) -> Done {
         registry: args.source_registry.as_deref(),
         ca_file: ca_file.as_deref(),
         follows: args.follow,
+        accepts_uncertain: args.accept_uncertain,
         secure: &|socket, host| {
             let mut stream = client::secure(socket, host, ca_file.as_deref(), identity.as_ref())?;
             stream.flush().map_err(|error| error.to_string())?;

@@ -43,6 +43,7 @@ mod openapi;
 mod overview;
 mod page;
 mod password;
+mod paused;
 mod problems;
 mod process;
 mod redis;
@@ -137,6 +138,7 @@ pub(crate) struct Site {
     reporter: Arc<overview::Reporter>,
     upkeep: Arc<upkeep::Upkeep>,
     checks: Vec<Arc<dyn Check>>,
+    paused: paused::Paused,
     peers: Option<kit::Peers>,
     /// When this process began to serve, in milliseconds since the Unix epoch.
     since_ms: u64,
@@ -167,6 +169,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let db = services.context.as_ref().map(|context| context.database().clone());
     let site = Arc::new(Site {
         upkeep: upkeep::Upkeep::start((node.node(), db), options.certificates, &services.metrics),
+        paused: paused::Paused::default(),
         nodes: vec![node],
         guarded: !options.exposed,
         hosts: options.hosts,

@@ -32,6 +32,47 @@ fn archives_of_earlier_releases_are_restored_and_verified() {
 }
 
 #[test]
+fn one_database_comes_back_with_its_authors() {
+    succeed(&mut pytest(&["test_copies.py", "-k", "authors"]));
+}
+
+#[test]
+fn a_restored_replica_is_paused() {
+    succeed(&mut pytest(&["test_copies.py", "-k", "restored_replica"]));
+}
+
+#[test]
+fn restored_transactions_are_paused() {
+    succeed(&mut pytest(&["test_copies.py", "-k", "restored_transactions"]));
+}
+
+#[test]
+fn numbers_of_replicas_and_limits_of_caches_are_restored() {
+    succeed(&mut pytest(&["test_copies.py", "-k", "limits_of_caches"]));
+}
+
+#[test]
+fn damage_is_not_passed_over_and_key_files_are_read_as_text() {
+    succeed(&mut pytest(&["test_damage.py"]));
+}
+
+#[test]
+fn fewer_replicas_need_a_yes() {
+    succeed(&mut pytest(&["test_topics.py", "-k", "fewer_replicas"]));
+}
+
+#[test]
+fn an_import_from_kafka_notices_hidden_groups() {
+    succeed(&mut pytest(&["test_topics.py", "-k", "an_import"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_late_deletion_spares_a_restored_topic() {
+    succeed(&mut pytest(&["test_topics.py", "-k", "frozen_node"]));
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_an_archive_restores_a_cluster_and_finds_damage() {
     succeed(&mut pytest(&["test_archive.py"]));

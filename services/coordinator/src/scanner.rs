@@ -1,10 +1,11 @@
 //! Wakes the transactions whose timers are due: retries, timeouts, and those of crashed nodes.
 //!
 //! Every node scans every slot. When two nodes wake the same transaction, one commit wins, and the
-//! other node then finds nothing to do.
+//! other node then finds nothing to do. The timers that a restore has paused stay due.
 
 use crate::driver::Driver;
 use crate::error::{Error, Result};
+use crate::restore::CALLS;
 use crate::store::{self, BUCKET, Entry, Index, Row, SLOTS};
 use crate::transaction::Transaction;
 use crate::transaction::progress::Context;
@@ -28,13 +29,15 @@ const COUNT_MAX: usize = 1000;
 /// Scans until the node stops.
 pub async fn run(driver: Arc<Driver>) {
     let permits = Arc::new(Semaphore::new(CONCURRENCY));
-    let mut from_ms = 0;
+    let (mut from_ms, mut was_paused) = (0, false);
     for pass in 0u64.. {
         // The jitter keeps nodes from scanning in step.
         let interval = driver.options.scan_interval;
         let share = u32::try_from(driver.db.random() % 100).unwrap_or(0);
         driver.db.sleep(interval / 2 + interval * share / 100).await;
-        if pass % FULL_PASS_EVERY == 0 {
+        let is_paused = CALLS.count(&driver.db, 1).await.map_or(was_paused, |count| count > 0);
+        let is_resumed = std::mem::replace(&mut was_paused, is_paused) && !is_paused;
+        if pass % FULL_PASS_EVERY == 0 || is_resumed {
             from_ms = 0;
         }
         match scan(&driver, &permits, from_ms).await {
@@ -84,6 +87,9 @@ async fn scan(driver: &Arc<Driver>, permits: &Arc<Semaphore>, from_ms: u64) -> R
 
 async fn wake(driver: &Driver, timer: &Entry) -> Result<()> {
     let gid = timer.gid();
+    if CALLS.is_paused(&driver.db, gid.as_bytes()).await? {
+        return Ok(());
+    }
     let unchanged =
         |found: Option<Transaction>, _: &Context<'_>| found.ok_or_else(|| Error::unknown_gid(&gid));
     match driver.step(&gid, None, unchanged).await {
@@ -111,7 +117,8 @@ async fn remove_if_orphaned(driver: &Driver, timer: &Entry) -> Result<()> {
 
 async fn count_stuck(driver: &Driver) -> Result<usize> {
     let (start, end) = (Entry::at(0), Entry::at(u64::MAX));
-    let mut count = 0;
+    // An alert must tell of those that nobody has resumed.
+    let mut count = CALLS.count(&driver.db, COUNT_MAX).await?;
     for slot in 0..SLOTS {
         count += Index::Stuck.read(&driver.db, slot, (&start, &end), COUNT_MAX).await?.len();
     }

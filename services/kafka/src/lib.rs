@@ -75,6 +75,7 @@ fn start(context: &Context) -> Result<Started, String> {
         }
     }
     let broker = Arc::new(Broker::new(context));
+    broker.topics.catalog().watch_outages();
     let (db, one, other) = (context.database(), broker.clone(), broker.clone());
     db.spawn(supervise("kafka-transactions", move || sweeper::transactions(one.clone())));
     db.spawn(supervise("kafka-groups", move || sweeper::groups(other.clone())));

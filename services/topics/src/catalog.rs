@@ -8,12 +8,14 @@
 //! | `former/NAME` | nothing; for a week after a deletion, it shows that the name has been in use |
 //! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
 //! | `sent/ID…` | [messages of SQL](crate::commits::deleted) that a topic has had and deleted |
+//! | `restored` | when a restore last began, which stops [late] deletions |
 //! | `changed` | a random number that each change or deletion replaces, to empty the nodes' caches |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
 //! so any node can finish what a crashed one began. Each change raises the version of the topic's
 //! settings, and a log refuses a lower version than it has seen.
 
+pub(crate) mod late;
 mod staged;
 pub(crate) mod tombstone;
 
@@ -93,6 +95,7 @@ struct Cache {
     by_name: BTreeMap<String, (Duration, Option<Bytes>, Arc<Topic>)>,
     names: BTreeMap<u128, String>,
     all: Option<(Duration, Arc<[Arc<Topic>]>)>,
+    outages: late::Outages,
 }
 
 impl Topic {
@@ -390,11 +393,13 @@ impl Catalog {
     }
 
     /// Deletes a topic with its records, and returns when no node has it in its cache. With an `id`,
-    /// only the topic that has it.
+    /// only the topic that has it. It fails if a restore overtakes it.
     pub fn delete<'a>(&'a self, name: &'a str, id: Option<u128>) -> Pending<'a, Result<Topic>> {
         Box::pin(async move {
+            let sent_ms = self.sent_ms().await?;
             let now_ms = self.db.time().await?.as_millis() as u64;
             let delete = |txn: db::Transaction| async move {
+                late::check(&txn, sent_ms).await?;
                 let topic = read(&txn, name).await?;
                 if id.is_some_and(|id| id != topic.id) {
                     return Err(Error::NoSuchTopic(name.into()));

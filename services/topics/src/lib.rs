@@ -100,6 +100,7 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> std::result::Result<Started, String> {
     let topics = Topics::new(context.database());
+    topics.catalog().watch_outages();
     let history = lag_history::LagHistory::start(&context.peers());
     janitor::start(context, &topics, &history);
     probe::register(context, &topics);

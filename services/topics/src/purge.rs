@@ -6,9 +6,11 @@
 #[cfg(test)]
 mod tests;
 
+use crate::catalog::late;
 use crate::catalog::tombstone::Tombstone;
 use crate::compaction::CHECKPOINTS;
 use crate::{Groups, Result, Topics, held, queue};
+use handle::db::Transaction;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,9 +31,14 @@ pub async fn settled(topics: &Topics) -> Result<()> {
 }
 
 /// Purges those of these topics that do not exist, and returns their number. No other purge of them
-/// goes on afterwards.
+/// goes on afterwards, and no earlier request deletes any topic.
 pub async fn before_restore(topics: &Topics, ids: &[u128]) -> Result<usize> {
     let (db, mut deleted) = (topics.database(), Vec::new());
+    let note = |txn: Transaction| async move {
+        late::note_restore(&txn, topics.now_ms().await?);
+        Result::Ok(())
+    };
+    db.transact(note).await?;
     let until_ms = topics.now_ms().await? + RESERVED.as_millis() as u64;
     for id in ids {
         deleted.extend(Tombstone::renew(db, *id, until_ms).await?);

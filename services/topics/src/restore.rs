@@ -4,6 +4,7 @@
 //! keeps its records, and with them whatever describes those records as they are now. A topic
 //! that the cluster has deleted or replaced is purged first, and comes back as the backup has it.
 
+use crate::catalog::late::RESTORED;
 use crate::catalog::{CACHE_LASTS, TOPICS, Topic};
 use crate::compaction::{self, CHECKPOINTS};
 use crate::groups::{GROUPS, Group, STAGED, log_in_key};
@@ -16,7 +17,7 @@ use serde_json::json;
 pub const RULES: &[Rule] = &[
     Rule::Mixed(Mixed {
         bucket: TOPICS,
-        role: |key| if key.starts_with(b"name/") { Role::Data } else { Role::Auxiliary },
+        role: role_in_catalog,
         conflicts: Some(Conflicts { what: "some topics", unit: |_| None, choose: choose_topic }),
     }),
     // The other buckets have data only if there is a topic.
@@ -60,17 +61,28 @@ pub const RULES: &[Rule] = &[
         owner,
         purge: request_purge,
     }),
+    Rule::Paused(held::CHECK_BACKS),
 ];
 
 fn request_purge(session: &dyn Session, ids: &[u128]) -> Result<(), Failed> {
-    say("purging what deleted topics have left behind, before they are restored");
-    for some in ids.chunks(purge::IDS_MAX) {
+    if !ids.is_empty() {
+        say("purging what deleted topics have left behind, before they are restored");
+    }
+    for some in ids.chunks(purge::IDS_MAX).chain(ids.is_empty().then_some(ids)) {
         let body = json!({"ids": Vec::from_iter(some.iter().map(|id| format!("{id:032x}")))});
         let answer = session.json("POST", "/v1/topic-purges", Some(&body), purge::RESERVED);
         let note = |failed: Failed| failed.line("note", "the restore can be repeated");
         answer.and_then(|answer| answer.json()).map_err(note)?;
     }
     Ok(())
+}
+
+fn role_in_catalog(key: &[u8]) -> Role {
+    match key {
+        _ if key.starts_with(b"name/") => Role::Data,
+        _ if key == RESTORED.as_bytes() => Role::Local,
+        _ => Role::Auxiliary,
+    }
 }
 
 /// The topic's id in a key.

@@ -9,24 +9,13 @@
 //! valid in one place only. Each file has a key of its own, and the offset is the nonce. The checksum
 //! tells damage from a wrong key.
 
+use super::secret::Secret;
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use kit::cli::report::{Exit, Failed};
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use ring::hkdf;
-use std::path::Path;
+use ring::aead::{Aad, LessSafeKey, Nonce};
 
-const SECRET_BYTES_MIN: usize = 32;
 const COMPRESSION_LEVEL: i32 = 3;
-
-/// The content of a key file.
-pub struct Secret(Vec<u8>);
-
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Secret(..)")
-    }
-}
 
 /// Writes or reads the frames of one file.
 pub struct Framer {
@@ -35,34 +24,6 @@ pub struct Framer {
     context: Vec<u8>,
     is_encrypted: bool,
     key: Option<LessSafeKey>,
-}
-
-impl Secret {
-    /// A line break at the end does not count, since editors add one.
-    pub fn read(path: &Path) -> Result<Secret, Failed> {
-        let bytes = std::fs::read(path).map_err(|error| Failed::file("read", path, &error))?;
-        if bytes.len() < SECRET_BYTES_MIN {
-            let (path, found) = (path.display(), bytes.len());
-            let what = format!("{path} has {found} bytes, expected at least {SECRET_BYTES_MIN}");
-            return Err(
-                Failed::new(Exit::Usage, what).help("make one: openssl rand -hex 32 > FILE")
-            );
-        }
-        Ok(Secret(bytes.trim_ascii_end().to_vec()))
-    }
-
-    /// The key of one file. `id` is random, and `label` names the kind of file.
-    pub fn key(&self, id: u128, label: &[u8]) -> LessSafeKey {
-        let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, &id.to_le_bytes()).extract(&self.0);
-        let labels = [label];
-        let expanded = extracted.expand(&labels, &AES_256_GCM);
-        LessSafeKey::new(UnboundKey::from(expanded.expect("a key is short enough")))
-    }
-
-    /// Whether its file was mostly white space, which is no part of the key.
-    pub fn is_weak(&self) -> bool {
-        self.0.len() < SECRET_BYTES_MIN / 2
-    }
 }
 
 impl Framer {

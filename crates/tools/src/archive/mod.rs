@@ -7,9 +7,10 @@
 //! | module | what it is about |
 //! | --- | --- |
 //! | `location`, `s3` | a directory or a bucket, as a set of immutable files |
-//! | `frames` | checksums, compression and encryption |
+//! | `secret`, `frames` | the key file; checksums, compression and encryption |
 //! | `catalog`, `point` | what a point consists of, and its file |
 //! | `store` | reading, publishing and pruning points |
+//! | `intact` | choosing a point to restore without passing over damage |
 //! | `packs` | writing and reading the files with the data |
 //! | `layers`, `series` | a shard's keys, and a service's blocks, from one point to the next |
 //! | `collections` | the unchanged pieces of a large collection |
@@ -24,6 +25,7 @@ mod catalog;
 mod collections;
 pub(crate) mod frames;
 mod inspect;
+mod intact;
 mod layers;
 mod location;
 mod metrics;
@@ -33,6 +35,7 @@ mod restore;
 mod run;
 mod s3;
 mod scrub;
+pub(crate) mod secret;
 mod series;
 mod shards;
 mod status;

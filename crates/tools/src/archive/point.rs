@@ -9,7 +9,8 @@
 //! it raises the number in the first line.
 
 use super::catalog::{Change, Name};
-use super::frames::{Framer, Secret, damaged};
+use super::frames::{Framer, damaged};
+use super::secret::Secret;
 use super::show_time;
 use crate::backup::file::{Bucket, Part, many, read_text, text};
 use base::Bytes;

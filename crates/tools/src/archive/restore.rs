@@ -5,11 +5,11 @@
 use super::catalog::{Name, Stream};
 use super::frames::is_damage;
 use super::layers::Merge;
-use super::packs::Frames;
+use super::packs::{self, Frames};
 use super::store::{Archive, State};
 use super::transactions::Replay;
 use super::{LATEST, Restore, TransactionLog, show_time};
-use crate::backup::file::{Part, SLICE, TOMBSTONE, UNREADABLE, USERS};
+use crate::backup::file::{Part, SETTINGS, SLICE, TOMBSTONE, UNREADABLE, USERS};
 use crate::backup::journal::Journal;
 use crate::backup::keys::{Block, Saved};
 use crate::backup::secrets::Secrets;
@@ -87,8 +87,9 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
     let has_users = state.catalog.keys().any(|name| matches!(name, Name::Part { kind: USERS, .. }));
     let mut source = point();
     (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
+    let (size, flags) = (size(&state), args.connect.flags());
     let contents =
-        Contents { buckets, has_users, size: size(&state), is_temporary: false, without_secrets };
+        Contents { buckets, has_users, size, is_temporary: false, without_secrets, flags };
     target.load(&mut source, &contents, kept)?;
     Saved::except(source.left_out).whole()
 }
@@ -105,15 +106,19 @@ fn restore_one(
         return Err(Failed::new(Exit::Usage, what).help("restore anything else with --time"));
     }
     let (mut attempt, time_ms) = (args.only.attempt(options)?, args.time.unwrap_or(LATEST));
-    let (mut state, mut replay) = (archive.find(time_ms)?, None);
-    if let Some(number) = args.before {
-        let (base, rest) = Replay::before((archive, log), state, number.get())?;
-        (state, replay) = (base, Some(rest));
-    } else if let Some((cluster, time)) = attempt.interrupted().filter(|_| time_ms == LATEST) {
+    let (state, replay) = if let Some(number) = args.before {
+        // Any point whose log has the transaction leads to the same rows.
+        let (base, rest) = Replay::before((archive, log), archive.find(time_ms)?, number.get())?;
+        (base, Some(rest))
+    } else if let Some((cluster, time)) = attempt.interrupted().filter(|_| time_ms == LATEST)
         // `latest` may mean a later point by now.
-        let is_same = |it: &State| it.point.cluster == cluster && it.point.ended_ms == time;
-        state = archive.try_find(time)?.filter(is_same).unwrap_or(state);
-    }
+        && let Some(state) = archive.try_find(time)?
+        && (state.point.cluster.as_str(), state.point.ended_ms) == (cluster, time)
+    {
+        (state, None)
+    } else {
+        (archive.find_intact(time_ms)?, None)
+    };
     announce("using", &state)?;
     attempt.choose(&state.point.cluster, state.point.ended_ms)?;
     let amend = |node: &TemporaryNode, options: Options| {
@@ -141,7 +146,7 @@ fn choose(
     hooks: &Hooks,
     journal: Option<Value>,
 ) -> Result<(State, Option<Position>), Failed> {
-    let Some(journal) = journal else { return Ok((archive.find(time_ms)?, None)) };
+    let Some(journal) = journal else { return Ok((archive.find_intact(time_ms)?, None)) };
     let number = |name: &str| journal[name].as_u64().unwrap_or(0);
     // `latest` may mean a later point by now.
     let state = match archive.find(if time_ms == LATEST { number("time_ms") } else { time_ms }) {
@@ -211,8 +216,17 @@ impl<'a> PointSource<'a> {
             Name::Series { kind, ref name } => {
                 (!is_stored && is_wanted(Item::Series(kind, name))).then(frames)
             }
+            Name::Part { kind: SETTINGS, .. } => is_wanted(Item::Settings).then(frames),
             Name::Part { .. } => is_wanted(Item::Rest).then(frames),
         }
+    }
+
+    /// Names the last point that was made before the pack of which a failure tells.
+    fn with_advice(&self, failed: Failed) -> Failed {
+        let extents = self.current.iter().flat_map(|(_, stream, _)| stream.extents());
+        let mut used = extents.map(|extent| extent.pack);
+        let damaged = used.find(|pack| failed.what.starts_with(&packs::file_name(*pack)));
+        self.archive.with_advice(failed, damaged.map_or(0, |pack| pack.point.saturating_sub(1)))
     }
 
     /// The next part of the current stream.
@@ -254,10 +268,7 @@ impl Source for PointSource<'_> {
             return Ok(Some(part));
         }
         loop {
-            let help = "`underpin archive verify` shows which points are whole";
-            if let Some(part) =
-                self.read().map_err(|it| if is_damage(&it) { it.help(help) } else { it })?
-            {
+            if let Some(part) = self.read().map_err(|failed| self.with_advice(failed))? {
                 self.position.1 += 1;
                 // A collection in slices can only be stored from its beginning.
                 match &part {

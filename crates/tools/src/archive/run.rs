@@ -4,10 +4,11 @@
 //! The cluster keeps nothing for it meanwhile.
 
 use super::archiver::{Archiver, Prepared, Settings};
-use super::frames::{Secret, is_damage};
+use super::frames::is_damage;
 use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::scrub::Scrub;
+use super::secret::Secret;
 use super::status::Status;
 use super::store::{Archive, State};
 use super::{Run, show_time};

@@ -1,10 +1,11 @@
 //! An archive at its location: finding, reading, publishing and pruning points.
 
 use super::catalog::{self, Catalog, Pack};
-use super::frames::{Secret, check_key, damaged, is_damage};
+use super::frames::{check_key, damaged, is_damage};
 use super::location::{Directory, Location};
 use super::point::{self, FORMAT, Point};
 use super::s3::S3;
+use super::secret::Secret;
 use super::{LocationArgs, packs, show_time};
 use kit::cli::report::{Exit, Failed, say};
 use serde_json::{Value, json};
@@ -57,7 +58,7 @@ impl State {
 }
 
 impl Archive {
-    /// It touches nothing yet.
+    /// It writes nothing yet.
     pub fn new(args: &LocationArgs) -> Result<Archive, Failed> {
         let name = args.location.clone();
         let location: Box<dyn Location> = match name.split_once("://") {
@@ -69,7 +70,32 @@ impl Archive {
             }
         };
         let secret = args.key_file.as_deref().map(Secret::read).transpose()?;
-        Ok(Archive { location, secret, name, bookmarks: Mutex::default() })
+        let mut archive = Archive { location, secret, name, bookmarks: Mutex::default() };
+        // An archive keeps the key that it was begun with, since its points share their files.
+        if let Some(verbatim) = archive.secret.as_ref().and_then(Secret::verbatim)
+            && archive.has_another_key()?
+        {
+            archive.secret = Some(verbatim);
+        }
+        Ok(archive)
+    }
+
+    /// Whether the newest point that is not damaged refuses the key.
+    fn has_another_key(&self) -> Result<bool, Failed> {
+        let numbers = match self.numbers() {
+            // A new archive has neither folders nor a label.
+            Err(_) if self.location.get(LABEL, Some(0..1))?.is_none() => return Ok(false),
+            numbers => numbers?,
+        };
+        for number in numbers.into_iter().rev() {
+            match self.point(number) {
+                Ok(_) => break,
+                Err(failed) if failed.exit == Exit::Denied => return Ok(true),
+                Err(failed) if is_damage(&failed) => {}
+                Err(failed) => return Err(failed),
+            }
+        }
+        Ok(false)
     }
 
     /// Creates the archive for a cluster, or checks that it is that cluster's. Returns its id.
@@ -136,7 +162,11 @@ impl Archive {
     }
 
     /// The last of these points at or before a time. It warns of damaged ones that it passes over.
-    fn search(&self, mut numbers: Vec<u64>, time_ms: u64) -> Result<Option<Point>, Failed> {
+    pub(super) fn search(
+        &self,
+        mut numbers: Vec<u64>,
+        time_ms: u64,
+    ) -> Result<Option<Point>, Failed> {
         let mut found = None;
         while !numbers.is_empty() {
             let middle =

@@ -191,7 +191,7 @@ pub fn make(client: &mut Client, bucket: &Bucket) -> Result<(), Failed> {
         return check_kind(&known, bucket);
     }
     let wanted: &[&str] = match &kind[..] {
-        "sharded" => &["copies", "shards"],
+        "sharded" => &["copies", "shards", "split"],
         // It is split again as it grows.
         "ordered" => &["copies", "split"],
         "leaderless" => &["copies", "read", "write"],

@@ -8,7 +8,8 @@
 //! covers the block's number, so a block is valid in one place only. The nonce is a counter and not
 //! that number, because a backup that starts again writes other blocks under the same numbers.
 
-use crate::archive::frames::{Secret, nonce};
+use crate::archive::frames::nonce;
+use crate::archive::secret::Secret;
 use ring::aead::{Aad, LessSafeKey};
 
 /// Seals or opens the blocks of one file.

@@ -9,7 +9,7 @@ use super::file::{Bucket, Part};
 use super::hooks::Hooks;
 use super::mirror::Mirror;
 use super::snapshot_read::SnapshotRead;
-use super::{buckets, functions, ids, now_ms, users};
+use super::{buckets, functions, ids, now_ms, settings, users};
 use client::{Client, Command, Options};
 use cmdline::remote::Remote;
 use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
@@ -35,7 +35,7 @@ pub struct Cut {
     pub buckets: Vec<Bucket>,
     /// The services that write blocks.
     pub savers: Vec<(&'static Backup, Box<dyn Saver>)>,
-    /// Functions, namespaces of ids, the tree and users.
+    /// Functions, namespaces of ids, settings, the tree and users.
     pub parts: Vec<Part>,
     /// It has all that was acknowledged before this time.
     pub began_ms: u64,
@@ -115,6 +115,7 @@ impl Cut {
         self.parts = functions::save(&mut self.client)?;
         // Later than the snapshot, so that no key has an id that would be given out again.
         self.parts.extend(ids::save(&mut self.client)?);
+        self.parts.extend(settings::save(&mut self.client)?);
         self.parts.extend(tree.map(Mirror::parts).into_iter().flatten());
         self.parts.extend(if with_users { users::save(&mut self.client)? } else { None });
         self.ended_ms = now_ms();
@@ -195,6 +196,10 @@ impl SystemRows<'_> {
             all.retain(|bucket| !self.hooks.leaves_out(&bucket.name));
             let has_positions = |it: &&mut Bucket| self.hooks.with_positions_in(&it.name).is_some();
             all.iter_mut().filter(has_positions).for_each(Bucket::mark_saved_with_blocks);
+            // The cluster chooses that number, unless the settings have one.
+            for bucket in all.iter_mut().filter(|bucket| bucket.is_system()) {
+                bucket.settings.retain(|(name, _)| name != "copies");
+            }
             all.sort_by_key(|bucket| bucket.number);
             self.buckets = Some(all);
         }

@@ -14,7 +14,8 @@
 //! that it is too old. Format 5 is format 4 with a [`Cipher`], whose id of 16 bytes follows that line.
 
 use super::cipher::Cipher;
-use crate::archive::frames::Secret;
+use super::settings::Settings;
+use crate::archive::secret::Secret;
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
@@ -36,6 +37,8 @@ const LAST_PIECE: u8 = 254;
 const KEYS_WITH_SLICES: u8 = 8;
 /// The kind of a block of users.
 pub const USERS: u8 = 7;
+/// The kind of the block of settings.
+pub const SETTINGS: u8 = 9;
 const WITH_BLOCKS: &str = "with-blocks";
 
 /// What a block holds.
@@ -67,6 +70,8 @@ pub enum Part {
     Nodes(Vec<Node>),
     /// Users, each as its line of ACL rules with the hashes of its passwords.
     Users(Vec<Bytes>),
+    /// The cluster's settings that differ from the defaults.
+    Settings(Settings),
     /// A block of a service, which only that service can decode.
     Service {
         /// One of [`BLOCK_KINDS`].
@@ -211,6 +216,7 @@ impl Totals {
             Part::Head { .. }
             | Part::Library(_)
             | Part::Users(_)
+            | Part::Settings(_)
             | Part::Service { .. }
             | Part::End(_) => {}
         }
@@ -247,6 +253,7 @@ impl Part {
             3 => "the tree",
             6 => "functions",
             USERS => "users",
+            SETTINGS => "settings",
             _ => "other data",
         }
     }
@@ -306,6 +313,13 @@ impl Part {
                 out.u8(USERS);
                 out.varint(lines.len() as u64);
                 lines.iter().for_each(|line| out.blob(line));
+            }
+            Part::Settings(all) => {
+                out.u8(SETTINGS);
+                out.varint(all.len() as u64);
+                all.iter()
+                    .flat_map(|(name, value)| [name, value])
+                    .for_each(|it| text(&mut out, it));
             }
             Part::Service { kind, content } => {
                 out.u8(*kind);
@@ -381,6 +395,10 @@ impl Part {
             }),
             6 => Part::Library(from.blob()?),
             USERS => Part::Users(many(&mut from, Reader::blob)?),
+            SETTINGS => {
+                let all = many(&mut from, |from| Ok((read_text(from)?, read_text(from)?)))?;
+                Part::Settings(all.into_iter().collect())
+            }
             kind if BLOCK_KINDS.contains(&kind) => Part::Service { kind, content: from.rest() },
             seen => return Err(DecodeError::unknown("block", seen)),
         };
@@ -546,6 +564,8 @@ pub struct Input<R> {
     /// The id of an encrypted file.
     id: Option<u128>,
     cipher: Option<Cipher>,
+    /// That of the [verbatim](Secret::verbatim) key, until the first block has decided.
+    verbatim: Option<Cipher>,
     blocks: u64,
     bytes: u64,
     /// Where the last part began.
@@ -581,6 +601,7 @@ impl<R: Read> Input<R> {
             from,
             id,
             cipher: None,
+            verbatim: None,
             blocks: 0,
             bytes,
             last_place: String::new(),
@@ -598,6 +619,8 @@ impl<R: Read> Input<R> {
             (Some(_), None) => return Err("is encrypted; name its key with --key-file"),
             (None, Some(_)) => return Err("is not encrypted; leave --key-file out"),
         };
+        let verbatim = secret.and_then(Secret::verbatim).zip(self.id);
+        self.verbatim = verbatim.map(|(secret, id)| Cipher::new(&secret, id));
         Ok(())
     }
 
@@ -665,6 +688,9 @@ impl<R: Read> Input<R> {
         let seen = checksum(self.blocks, &body);
         if seen != expected {
             return Err(format!("is damaged {at}: checksum {seen:08x}, expected {expected:08x}"));
+        }
+        if let Some(cipher) = self.verbatim.take().filter(|it| it.open(0, body.clone()).is_some()) {
+            self.cipher = Some(cipher);
         }
         if let Some(cipher) = &self.cipher {
             body = cipher.open(self.blocks, body).ok_or_else(|| match self.blocks {

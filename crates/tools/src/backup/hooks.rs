@@ -8,6 +8,7 @@ use kit::cli::Session;
 use kit::cli::report::Failed;
 use kit::extract::Kind;
 use kit::handle::db::Bucket;
+use kit::paused::Work;
 use kit::restore::{Conflicts, Mixed, Role, Rule, Whole};
 use std::collections::BTreeMap;
 
@@ -136,6 +137,14 @@ impl Hooks {
         })
     }
 
+    /// The work that rows of this bucket set off, and that is restored paused.
+    pub(crate) fn paused_in(&self, bucket: &str) -> impl Iterator<Item = &'static Work> {
+        self.rules().filter_map(move |rule| match rule {
+            Rule::Paused(work) if work.bucket == bucket => Some(work),
+            _ => None,
+        })
+    }
+
     /// Those that are not left out, in the order of their blocks.
     pub(crate) fn wanted(&self) -> impl Iterator<Item = &'static Backup> {
         self.backups.iter().filter(|hook| hook.is_wanted).map(|hook| hook.backup)
@@ -221,7 +230,7 @@ fn rules(services: &[Service]) -> impl Iterator<Item = &'static Rule> {
 fn as_whole(rule: &'static Rule) -> Option<&'static Whole> {
     match rule {
         Rule::Whole(whole) => Some(whole),
-        Rule::Mixed(_) | Rule::Leftovers(_) => None,
+        Rule::Mixed(_) | Rule::Leftovers(_) | Rule::Paused(_) => None,
     }
 }
 

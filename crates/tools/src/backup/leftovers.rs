@@ -3,7 +3,7 @@
 
 use super::file::Key;
 use base::Bytes;
-use client::{Client, Command};
+use client::{Client, Command, Options};
 use cmdline::Done;
 use kit::cli::Session;
 use kit::cli::report::{Exit, Failed};
@@ -15,6 +15,8 @@ pub struct Missing {
     rule: &'static Leftovers,
     /// Reads the catalog.
     client: Client,
+    /// Leads to the service, until that has been told to stop late deletions.
+    untold: Option<Options>,
     ids: BTreeSet<u128>,
     /// The ids of the cluster's things whose names they will take.
     replaced: BTreeSet<u128>,
@@ -28,12 +30,12 @@ impl Missing {
     /// Takes the cluster's keys, each with its bucket.
     pub fn new<'a>(
         rule: &'static Leftovers,
-        client: Client,
+        (client, options): (Client, &Options),
         keys: impl Iterator<Item = (&'a str, &'a Bytes)>,
     ) -> Missing {
         let owners = keys.filter_map(|(bucket, key)| (rule.owner)(bucket, key)).collect();
         let (ids, replaced, saved) = Default::default();
-        Missing { rule, client, ids, replaced, saved, owners }
+        Missing { rule, client, untold: Some(options.clone()), ids, replaced, saved, owners }
     }
 
     /// Looks up what some rows of the backup define.
@@ -42,6 +44,9 @@ impl Missing {
             Vec::from_iter(rows.iter().filter_map(|row| Some((row, self.id_of(bucket, row)?))));
         if defined.is_empty() {
             return Ok(());
+        }
+        if let Some(options) = self.untold.take() {
+            (self.rule.purge)(&cmdline::session::Session::new(options), &[])?;
         }
         let gets = defined.iter().map(|(row, _)| Command::read(["GET"]).word(&row.key));
         for ((row, id), answer) in defined.iter().zip(self.client.pipeline(&Vec::from_iter(gets))) {

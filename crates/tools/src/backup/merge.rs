@@ -81,13 +81,14 @@ impl Comparison {
                 Rule::Leftovers(rule) => {
                     catalogs.extend(buckets.open(rule.catalog.name()).map(|client| (rule, client)));
                 }
+                Rule::Paused(_) => {}
             }
         }
         let keys = || {
             mixed.iter().flat_map(|(name, bucket)| bucket.unmatched.iter().map(|key| (*name, key)))
         };
-        let missing =
-            catalogs.into_iter().map(|(rule, client)| Missing::new(rule, client, keys())).collect();
+        let missing = |(rule, client)| Missing::new(rule, (client, options), keys());
+        let missing = catalogs.into_iter().map(missing).collect();
         mixed.retain(|_, bucket| !bucket.unmatched.is_empty());
         Ok(Comparison { in_use, mixed, missing, origin })
     }

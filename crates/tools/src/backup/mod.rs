@@ -1,7 +1,7 @@
 //! `underpin backup` and `underpin restore`: a whole cluster in one file, while it goes on working.
 //!
-//! The file has every key of every database and bucket, functions, namespaces of ids, users, and the
-//! tree, as of one [`cut`]; only [`buckets`] without a leader are read afterwards. Services add what
+//! The file has every key of every database and bucket, functions, namespaces of ids, users,
+//! [`settings`] and the tree, as of one [`cut`]; only [`buckets`] without a leader are read afterwards. Services add what
 //! they keep outside of buckets through their [`Hooks`]. [`file`] says how it is written. A
 //! [`restore`](mod@restore) first compares it with the cluster ([`merge`]), and then stores it in its
 //! [`target`], or [`only`] one thing of it.
@@ -31,8 +31,10 @@ mod only_keys;
 mod paused;
 mod remainder;
 mod restore;
+mod resume;
 pub(crate) mod rows;
 pub(crate) mod secrets;
+mod settings;
 mod sliced;
 mod snapshot;
 pub(crate) mod snapshot_read;
@@ -42,7 +44,7 @@ mod tree_restore;
 mod tree_stats;
 mod users;
 
-use crate::archive::frames::Secret;
+use crate::archive::secret::Secret;
 pub(crate) use claim::transact;
 use client::{Client, Command, Options};
 pub(crate) use clock::now_ms;
@@ -57,6 +59,8 @@ pub(crate) use keys::{DATABASES, Sink, any as has_keys};
 use kit::cli::report::{Exit, Failed, put, say};
 pub use only::{Only, StartNode};
 pub use restore::restore;
+pub use resume::{Resume, resume};
+pub use settings::Replicas;
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal};
@@ -142,6 +146,11 @@ impl ConnectArgs {
     pub fn options(&self) -> Result<Options, Failed> {
         let options = self.connect.options(0)?;
         Ok(Options { timeout: options.timeout.max(PATIENCE), ..options })
+    }
+
+    /// The flags with which another command reaches the same cluster.
+    pub fn flags(&self) -> String {
+        self.connect.flags()
     }
 
     pub fn tree(&self, options: &Options) -> Result<Option<tree::Access>, Failed> {
@@ -276,11 +285,12 @@ fn replaceable(path: &Path) -> Done {
 
 /// The id of the cluster that a client reaches.
 pub(crate) fn cluster_id(client: &mut Client) -> Result<String, Failed> {
+    Ok(status(client)?["cluster"].as_str().unwrap_or_default().to_owned())
+}
+
+fn status(client: &mut Client) -> Result<serde_json::Value, Failed> {
     let answer = client.call(&Command::read(["UNDERPIN.STATUS", "JSON"])).map_err(Failed::call)?;
-    let status: Option<serde_json::Value> =
-        answer.text().and_then(|text| serde_json::from_str(text).ok());
-    let cluster = status.as_ref().and_then(|status| status["cluster"].as_str());
-    Ok(cluster.unwrap_or_default().to_owned())
+    Ok(answer.text().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
 }
 
 fn head(client: &mut Client) -> Result<Part, Failed> {

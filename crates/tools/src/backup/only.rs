@@ -226,7 +226,7 @@ impl Source for OfKind<'_> {
             let part = self.source.next(&|item| match item {
                 Item::Keys(database) => self.buckets.contains(&database),
                 Item::Series(kind, _) => self.kind.block_kind == Some(kind) && is_wanted(item),
-                Item::Rest => false,
+                Item::Settings | Item::Rest => false,
             })?;
             match &part {
                 Some(Part::Bucket(it))

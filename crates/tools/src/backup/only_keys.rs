@@ -9,7 +9,7 @@ use super::keys::{DATABASES, client_of, is_large, value_of};
 use super::once::InUse;
 use super::only::{Attempt, Staying};
 use super::target::{Item, Source};
-use super::{Writing, buckets, sliced};
+use super::{Writing, buckets, settings, sliced};
 use base::{Bytes, base64};
 use client::{Client, Command, Options};
 use cmdline::Done;
@@ -37,6 +37,8 @@ struct Loader<'a> {
     resumable: Stored,
     /// The large collections since then, which the cluster did not have.
     begun: Vec<Bytes>,
+    /// Whether this restore has created the bucket.
+    is_new: bool,
 }
 
 /// Returns the line that says what was restored.
@@ -55,11 +57,16 @@ pub fn restore(
     let (mut number, mut saved, mut target) = (database(from), None, None);
     let writing = Writing { in_use: Some(InUse::default()), ..Writing::new(options) };
     let overwrites = request.overwrites;
-    let (stored, resumable, begun) = Default::default();
-    let mut loader = Loader { writing, attempt, overwrites, blocks: 0, stored, resumable, begun };
+    let (blocks, stored, resumable, begun, is_new) = Default::default();
+    let mut loader =
+        Loader { writing, attempt, overwrites, blocks, stored, resumable, begun, is_new };
     let (mut expired, now) = (0, super::now_ms());
     loop {
-        let next = source.next(&|item| matches!(item, Item::Keys(it) if number == Some(it)));
+        let next = source.next(&|item| match item {
+            Item::Keys(database) => number == Some(database),
+            Item::Settings => loader.is_new,
+            Item::Series(..) | Item::Rest => false,
+        });
         // If this fails too, the journal has an earlier position.
         let next = next.inspect_err(|_| drop(target.map(|bucket| loader.save(bucket))));
         let Some(part) = next? else { break };
@@ -85,6 +92,10 @@ pub fn restore(
                 };
                 loader.load(to, keys).inspect_err(|_| drop(loader.save(to)))?;
             }
+            Part::Settings(all) if loader.is_new => {
+                let copy = |saved| settings::copy_limit(&loader.writing.options, &all, saved, to);
+                saved.as_ref().map_or(Ok(()), copy)?;
+            }
             _ => {}
         }
     }
@@ -99,8 +110,9 @@ pub fn restore(
 impl Loader<'_> {
     /// Opens the bucket that gets the keys, and takes up an interrupted restore. Returns its number.
     fn open(&mut self, saved: Option<&Bucket>, name: &str, first: &Bytes) -> Result<u32, Failed> {
-        let number = open_bucket(&mut self.writing, saved, name)?;
+        let (number, is_new) = open_bucket(&mut self.writing, saved, name)?;
         let position = self.attempt.position();
+        self.is_new = is_new || position["bucket"] == number && position["is_new"] == true;
         // A bucket that was dropped and created again has another number.
         if position["bucket"] != number {
             return Ok(number);
@@ -155,7 +167,7 @@ impl Loader<'_> {
         let Stored { blocks, keys, kept } = &self.resumable;
         let begun = self.begun.iter().chain(&self.writing.begun);
         self.attempt.save(json!({
-            "bucket": bucket, "blocks": blocks, "keys": keys,
+            "bucket": bucket, "is_new": self.is_new, "blocks": blocks, "keys": keys,
             "kept": kept.count, "names": kept.names,
             "begun": Vec::from_iter(begun.map(|key| base64::encode(key))),
         }))
@@ -194,15 +206,19 @@ fn database(name: &str) -> Option<u32> {
     name.parse().ok().filter(|number| *number < u32::from(DATABASES))
 }
 
-/// Finds the bucket that gets the keys, or creates it like the saved one. Returns its number.
-fn open_bucket(writing: &mut Writing, saved: Option<&Bucket>, name: &str) -> Result<u32, Failed> {
+/// Finds the bucket that gets the keys, or creates it like the saved one. Returns its number, and
+/// whether it is new.
+fn open_bucket(
+    writing: &mut Writing,
+    saved: Option<&Bucket>,
+    name: &str,
+) -> Result<(u32, bool), Failed> {
     let mut client = Client::new(writing.options.clone());
     let find = |client: &mut Client| {
         buckets::all(client).map(|all| all.into_iter().find(|bucket| is_named(bucket, name)))
     };
-    if let (None, Some(saved)) = (database(name), saved)
-        && find(&mut client)?.is_none()
-    {
+    let is_new = database(name).is_none() && find(&mut client)?.is_none();
+    if let Some(saved) = saved.filter(|_| is_new) {
         buckets::make(&mut client, &Bucket { number: 0, name: name.to_owned(), ..saved.clone() })?;
     }
     let found = find(&mut client)?;
@@ -216,5 +232,5 @@ fn open_bucket(writing: &mut Writing, saved: Option<&Bucket>, name: &str) -> Res
         return Err(Failed::new(Exit::Conflict, what).help("name a new bucket with --as"));
     }
     writing.buckets.extend(found.map(|bucket| (bucket.number, bucket)));
-    Ok(number)
+    Ok((number, is_new))
 }

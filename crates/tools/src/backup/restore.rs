@@ -9,7 +9,7 @@ use super::only::StartNode;
 use super::secrets::Secrets;
 use super::target::{Contents, Item, Mode, Origin, Source, Stage, Target, compare};
 use super::{Hooks, Restore, told, users};
-use crate::archive::frames::Secret;
+use crate::archive::secret::Secret;
 use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::session::Session;
@@ -97,7 +97,8 @@ fn open_target<'a>(
 
 /// A stream can be read only once, so what the comparison reads is kept in a temporary file.
 fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: impl Read) -> Done {
-    let contents = Contents { without_secrets: args.without_secrets, ..Contents::default() };
+    let (without_secrets, flags) = (args.without_secrets, args.connect.flags());
+    let contents = Contents { without_secrets, flags, ..Contents::default() };
     let mut beginning = Vec::new();
     if args.check {
         return check(args, hooks, &mut open(args, hooks, stream)?.input, None).map(drop);
@@ -265,7 +266,8 @@ fn check<'a, R: Read>(
     size: Option<u64>,
 ) -> Result<(Contents, Secrets<'a>), Failed> {
     let (path, without_secrets) = (&args.file, args.without_secrets);
-    let mut contents = Contents { size, without_secrets, ..Contents::default() };
+    let flags = args.connect.flags();
+    let mut contents = Contents { size, without_secrets, flags, ..Contents::default() };
     let mut secrets = Secrets::new(hooks, !args.connect.without_users);
     let mut service_bytes = BTreeMap::<u8, u64>::new();
     let mut progress = Progress::new("checked", size);
@@ -292,7 +294,7 @@ fn check<'a, R: Read>(
             Part::End(seen) => totals = seen,
             Part::Bucket(bucket) => contents.buckets.push(bucket),
             Part::Users(lines) => users += users::count(&lines),
-            Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) => {
+            Part::Library(_) | Part::Namespace(_) | Part::Nodes(_) | Part::Settings(_) => {
                 progress.add(0, input.bytes() - read)
             }
         }

@@ -61,7 +61,7 @@ impl<'a> Secrets<'a> {
     pub fn note_all(&mut self, source: &mut dyn Source) -> Done {
         while let Some(part) = source.next(&|item| match item {
             Item::Keys(database) => self.rows.contains_key(&database),
-            Item::Series(..) => false,
+            Item::Series(..) | Item::Settings => false,
             Item::Rest => self.with_users,
         })? {
             self.note(&part);

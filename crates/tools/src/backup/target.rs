@@ -10,7 +10,8 @@ use super::paused::Paused;
 use super::rows::SystemBuckets;
 use super::secrets::Secrets;
 use super::{
-    Hooks, Writing, batches, buckets, functions, ids, keys, rows, sliced, tree, tree_restore, users,
+    Hooks, Writing, batches, buckets, functions, ids, keys, resume, rows, settings, sliced, tree,
+    tree_restore, users,
 };
 use base::Bytes;
 use client::tree::TreeClient;
@@ -20,6 +21,7 @@ use cmdline::progress::Progress;
 use cmdline::session::Session;
 use kit::backup::Rows;
 use kit::cli::report::{Exit, Failed, print, say};
+use kit::paused::RESUME;
 use kit::restore::{Link, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +51,8 @@ pub enum Item<'a> {
     Keys(u32),
     /// A series, by the kind of its blocks and its name.
     Series(u8, &'a [u8]),
+    /// The cluster's settings.
+    Settings,
     /// Functions, namespaces of ids, the tree and users.
     Rest,
 }
@@ -108,6 +112,8 @@ pub struct Contents {
     pub is_temporary: bool,
     /// Whether its secrets are left out.
     pub without_secrets: bool,
+    /// The flags with which another command reaches the cluster.
+    pub flags: String,
 }
 
 /// Shows the rows of the system buckets to the comparison. They are all in the snapshot, with
@@ -232,6 +238,9 @@ impl<'a> Target<'a> {
         if contents.has_users && self.with_users {
             users::check_allowed(&mut self.client)?;
         }
+        let is_in_use = is_merge && !contents.is_temporary;
+        let in_use = is_in_use.then(|| settings::in_use(&self.writing.options)).transpose()?;
+        let mut saved_settings = None;
         let (mut users, mut skipped) = (Vec::new(), Vec::new());
         let (mut nodes, mut kinds) = (Vec::new(), BTreeSet::new());
         let mut progress = Progress::new("restored", contents.size);
@@ -240,7 +249,7 @@ impl<'a> Target<'a> {
         while let Some(mut part) = source.next(&|item| match item {
             Item::Keys(database) => !skipped.contains(&database),
             Item::Series(kind, _) => restorers.contains_key(&kind),
-            Item::Rest => true,
+            Item::Settings | Item::Rest => true,
         })? {
             if contents.without_secrets {
                 secrets.remove_from(&mut part);
@@ -268,6 +277,7 @@ impl<'a> Target<'a> {
                     }
                 }
                 Part::Users(lines) => users.extend(lines),
+                Part::Settings(all) => saved_settings = Some(all),
                 Part::Library(source) => functions::load(&mut self.client, source, is_merge)?,
                 Part::Namespace(namespace) => {
                     refused.defer(Exit::Usage, ids::load(&mut self.client, namespace))?;
@@ -289,15 +299,28 @@ impl<'a> Target<'a> {
             // An archive has its blocks in any order.
             nodes.sort_by(|a, b| a.path.cmp(&b.path));
             self.make_nodes(&nodes, &mut refused)?;
+            if let Some(saved) = &saved_settings {
+                let loaded = settings::load(&mut self.client, saved, in_use.as_ref());
+                refused.defer(Exit::Denied, loaded)?;
+            }
         }
         refused.0.extend(self.begun.failures());
         let missing = std::mem::take(&mut self.missing);
+        // The restored users may take the right to read this away.
+        let paused = resume::paused(&self.writing.options)?;
         self.finish(source, &users)?;
         missing.iter().for_each(Missing::wait_for_caches);
         if contents.is_temporary {
             progress.clear()
         } else {
             progress.finish()
+        }
+        if !paused.is_empty() {
+            paused.iter().for_each(|what| say(&format!("paused: {what}")));
+            say(&format!(
+                "once the original cluster is out of use, run: {RESUME}{}",
+                contents.flags
+            ));
         }
         refused.report()
     }
@@ -409,6 +432,7 @@ impl<'a> Target<'a> {
     fn write(&mut self, database: u32, mut rows: Vec<Key>, kept: &Kept) -> Done {
         let name = &self.writing.buckets[&database].name.clone();
         let (whole, role) = (self.hooks.whole(name), self.hooks.role(name));
+        resume::pause(&self.writing.options, self.hooks, name, &rows)?;
         // An empty cluster may have other rows of a service, or a claim keeps clients from them.
         let is_data = |key: &[u8]| {
             whole.is_none_or(|whole| rows::link(whole, name, key) == Link::Independent)

@@ -62,7 +62,8 @@ pub struct Import {
     /// For mysql://: only report what would be left out, stop the replica or prevent a way back
     #[arg(long)]
     pub check: bool,
-    /// For mysql://: go on although some definitions or settings may give other results here
+    /// For mysql://: go on although some definitions or settings may give other results here. For
+    /// kafka://: let clients switch although the source's user may not see all groups and topics
     #[arg(long)]
     pub accept_uncertain: bool,
     /// For kafka://: copy only the topics whose whole name matches this regular expression

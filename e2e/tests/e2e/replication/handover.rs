@@ -143,9 +143,9 @@ fn deep_a_promotion_keeps_the_writes_that_another_node_has_forwarded() {
     let mut client = underpin.client(1);
     assert_eq!(client.error("INSERT INTO shop.logs VALUES (1)"), 1235);
     client.run("UPDATE shop.total SET amount = 1");
-    assert_eq!(replica.error("PROMOTE REPLICA"), 1872);
+    assert_eq!(replica.error("PROMOTE REPLICA WITH FENCING"), 1872);
     replica.run("START REPLICA");
-    keeps_acknowledged_writes(&underpin, "PROMOTE REPLICA");
+    keeps_acknowledged_writes(&underpin, "PROMOTE REPLICA WITH FENCING");
     assert_eq!(client.value("SELECT amount FROM shop.total"), "1");
 }
 
@@ -216,7 +216,7 @@ fn deep_the_fence_command_spares_a_shared_source_and_does_not_hold_up_read_only(
     source.book(1);
     replica.run(&format!("{change};\nSTART REPLICA"));
     replica.catch_up(&mut source);
-    replica.run("PROMOTE REPLICA");
+    replica.run("PROMOTE REPLICA WITH FENCING");
     let mut is_fenced = || started.exists() && source.value("SELECT @@global.read_only") == "1";
     wait::until("the fence", PATIENCE, || is_fenced().then_some(()));
     // A channel that has not connected yet may be about to follow the cluster.

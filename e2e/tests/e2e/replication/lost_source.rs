@@ -1,8 +1,29 @@
-//! Promotions of a replica that can no longer read from its source.
+//! Promotions of a replica that can no longer read from its source, and of one that still can.
 
 use super::servers::{Client, MySql, PATIENCE, Underpin, text};
 use super::{BY_GTID, LEDGER};
+use mysql::prelude::Queryable;
 use underpin_e2e::wait;
+
+#[test]
+fn a_replica_is_promoted_only_when_its_source_does_not_answer() {
+    let (maria, underpin) = (MySql::start_mariadb(1), Underpin::start(1));
+    let (mut source, mut replica) = (Client::connect(maria.address), underpin.client(0));
+    source.run(LEDGER);
+    replica.follow(maria.address, BY_GTID);
+    replica.await_total(&mut source);
+    for change in ["DO 0", "STOP REPLICA", "CHANGE REPLICATION SOURCE TO SOURCE_PASSWORD = 'old'"] {
+        replica.run(change);
+        let error = replica.0.query_drop("PROMOTE REPLICA").expect_err(change).to_string();
+        assert!(error.contains("SWITCHOVER") && error.contains("WITHOUT FENCING"), "{error}");
+        assert!(replica.rows("SHOW FORMER SOURCE").is_empty());
+        source.book(1);
+    }
+    drop(maria);
+    underpin.nodes.servers.tell(0, &["sql", "promote"]);
+    assert_eq!(replica.rows("SHOW FORMER SOURCE").len(), 1);
+    replica.book(1);
+}
 
 #[test]
 fn a_replica_is_not_promoted_with_a_table_that_its_dead_source_would_have_to_send() {
@@ -42,7 +63,7 @@ fn a_source_that_has_only_refused_its_binlog_is_fenced() {
     wait::until("the refusal", PATIENCE, || {
         replica.status()["Last_IO_Error"].contains("1236").then_some(())
     });
-    replica.run("PROMOTE REPLICA");
+    replica.run("PROMOTE REPLICA WITH FENCING");
     wait::until("the fence", PATIENCE, || {
         (source.value("SELECT @@global.read_only") == "1").then_some(())
     });

@@ -339,7 +339,7 @@ fn deep_a_former_source_that_comes_back_is_made_read_only_and_its_own_transactio
     replica.catch_up(&mut source);
     replica.run("STOP REPLICA");
     source.book(3);
-    replica.run("PROMOTE REPLICA");
+    replica.run("PROMOTE REPLICA WITH FENCING");
     // Restarting the server runs one more statement on it.
     for count in ["3", "4"] {
         let mut source = Client::connect(maria.address);
@@ -524,7 +524,7 @@ fn refuses_changes(client: &mut Client) {
     ] {
         assert_eq!(client.error(change), 1290, "{change}");
     }
-    for step in ["START REPLICA", "PROMOTE REPLICA"] {
+    for step in ["START REPLICA", "PROMOTE REPLICA WITH FENCING"] {
         assert_eq!(client.error(step), 1872, "{step}");
     }
 }

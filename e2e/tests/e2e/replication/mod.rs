@@ -290,6 +290,6 @@ fn import_from(address: SocketAddr, flags: &[&str]) {
     source.run("SET sql_log_bin = 0;\nUPDATE emptied SET a = 8");
     let verdicts = replica.rows("COMPARE WITH REPLICATION SOURCE");
     assert_eq!(verdicts.iter().filter(|row| row[3].as_deref() == Some(b"different")).count(), 1);
-    output(&mut command(&["sql", "promote"]));
+    output(&mut command(&["sql", "PROMOTE REPLICA WITHOUT FENCING"]));
     replica.book(1);
 }

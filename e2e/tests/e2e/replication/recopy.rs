@@ -51,7 +51,10 @@ fn end_copy(source: &mut Client, locker: &mut Client, replica: &mut Client) {
     });
     assert!(replica.status()["Copying_Tables"].contains("shop.items: "));
     assert_eq!(replica.value("SELECT COUNT(*) FROM shop.orders"), "2");
-    assert_eq!([replica.error("PROMOTE REPLICA"), replica.error("SWITCHOVER")], [1872; 2]);
+    assert_eq!(
+        [replica.error("PROMOTE REPLICA WITH FENCING"), replica.error("SWITCHOVER")],
+        [1872; 2]
+    );
     locker.run("UNLOCK TABLES");
 }
 

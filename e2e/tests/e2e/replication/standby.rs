@@ -194,6 +194,7 @@ fn deep_a_restored_replica_goes_on_where_its_backup_was() {
     let restored = SqlServers::start_unused(1);
     restored.servers.tell(0, &words("restore"));
     drop(first);
+    restored.servers.tell(0, &["resume"]);
     source.book(10);
     let restored = Underpin::of(restored);
     let mut replica = restored.client(0);

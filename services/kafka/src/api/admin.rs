@@ -38,6 +38,7 @@ pub async fn create_topics(call: &Call, request: CreateTopicsRequest) -> CreateT
 
 /// The cluster places replicas itself, so of an assignment only the lengths count. A topic gets at
 /// least as many replicas as it asks for: tools that ask for one do not mean to give up durability.
+/// A higher factor becomes its own setting, which a change of the cluster's default leaves alone.
 async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
     match !call.may(&CREATE, &new.name) && call.may(&CREATE_ANY, CLUSTER) {
         true => call.broker.context.audit(kit::AuditEntry::of(
@@ -64,9 +65,8 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     }
     let mut config = config_of(&new.configs)?;
     // An even number of replicas survives no more failures than one less.
-    let odd_factor = (factor | 1).to_string();
-    if factor > replicas.into() && config.replicas().is_none() {
-        config.set(REPLICATION_FACTOR, Some(&odd_factor))?;
+    if factor > 1 && config.replicas().is_none() {
+        config.set(REPLICATION_FACTOR, Some(&(factor | 1).to_string()))?;
     }
     let replicas = config.replicas().map_or(replicas, |own| i64::from(own).min(most) as i16);
     config.check(&default())?;
@@ -97,12 +97,6 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     let placements = call.broker.db.list_logs(Some(created.id)).await.unwrap_or_default();
     created.replication_factor =
         placements.first().map_or(replicas, |first| first.nodes.len() as i16);
-    // The cluster's default is lower than what was asked for.
-    if i64::from(created.replication_factor) < factor && topic.config.replicas().is_none() {
-        let raise = |topic: &mut Topic| topic.config.set(REPLICATION_FACTOR, Some(&odd_factor));
-        call.broker.topics.update(&new.name, &raise).await?;
-        created.replication_factor = replicas;
-    }
     Ok(created)
 }
 

@@ -12,7 +12,10 @@ use crate::wire::*;
 use futures_util::FutureExt;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use topics::{CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_KEYS, Topic};
+use topics::{
+    CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_KEYS, REPLICAS, REPLICATION_FACTOR,
+    Topic,
+};
 
 // Kinds of resources.
 const TOPIC: i8 = 2;
@@ -97,8 +100,12 @@ pub(super) fn shown_keys() -> impl Iterator<Item = &'static ConfigKey> {
     CONFIG_KEYS.iter().filter(|key| !IMPORT_KEYS.contains(&key.name))
 }
 
+/// Most topics are created with the usual factor. If that counted as a topic's own setting, tools
+/// would remove it as unknown, or copy it to a Kafka that refuses it.
 pub(super) fn source_of(config: &Config, key: &ConfigKey) -> i8 {
-    if config.explicit(key.name).is_some() { SET_FOR_TOPIC } else { DEFAULT }
+    let is_usual_factor =
+        key.name == REPLICATION_FACTOR && config.replicas().map(u64::from) == Some(REPLICAS);
+    if config.explicit(key.name).is_some() && !is_usual_factor { SET_FOR_TOPIC } else { DEFAULT }
 }
 
 async fn alter_all(
@@ -136,7 +143,9 @@ async fn alter(
         TOPIC => {
             let change = |topic: &mut Topic| {
                 if replaces {
-                    shown_keys().try_for_each(|key| topic.config.set(key.name, None))?;
+                    // In Kafka, the factor is no part of a topic's configuration.
+                    let mut keys = shown_keys().filter(|key| key.name != REPLICATION_FACTOR);
+                    keys.try_for_each(|key| topic.config.set(key.name, None))?;
                 }
                 changes.iter().try_for_each(|one| apply(&mut topic.config, one))
             };

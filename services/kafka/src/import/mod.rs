@@ -16,10 +16,12 @@
 //! | `catalog` | creating and configuring the topics, and keeping producers out of them |
 //! | `records` | copying a partition |
 //! | `offsets` | copying the groups' offsets |
+//! | `hidden` | what the source may have without listing it |
 //! | `registry` | copying a schema registry |
 
 mod address;
 mod catalog;
+mod hidden;
 mod link;
 mod offsets;
 mod records;
@@ -80,6 +82,8 @@ pub struct Import<'a> {
     pub ca_file: Option<&'a Path>,
     /// Whether it goes on until the first signal.
     pub follows: bool,
+    /// Whether clients may switch although the source's user may not see all groups and topics.
+    pub accepts_uncertain: bool,
     /// Begins TLS with a broker.
     pub secure: Secure<'a>,
     /// How many signals have asked it to stop.
@@ -101,6 +105,8 @@ struct Copies {
     catalog: Catalog,
     groups: Groups,
     registry: Option<Registry>,
+    /// What the source's user may be unable to see, as of the last thorough round.
+    hidden: Option<String>,
 }
 
 impl Import<'_> {
@@ -110,6 +116,7 @@ impl Import<'_> {
             catalog: Catalog::new(self.topics)?,
             groups: Groups::default(),
             registry: self.registry.map(|url| Registry::new(url, self.ca_file)).transpose()?,
+            hidden: None,
         };
         let job = Job {
             import: self,
@@ -211,7 +218,7 @@ impl Job<'_> {
 
     /// Returns why clients cannot switch yet.
     fn round(&self, copies: &mut Copies, is_thorough: bool) -> Result<Vec<String>, Failed> {
-        let Copies { catalog, groups, registry } = copies;
+        let Copies { catalog, groups, registry, hidden } = copies;
         let metadata = self.source.metadata()?;
         if registry.is_none()
             && metadata.topics.iter().any(|it| it.name.as_deref() == Some("_schemas"))
@@ -223,6 +230,7 @@ impl Job<'_> {
         catalog.update(self, &metadata, is_thorough)?;
         if is_thorough {
             catalog.verify(self, false)?;
+            *hidden = hidden::from_user(self)?;
         }
         let began_ms = catalog::now_ms();
         let committed = offsets::read(self, &metadata, catalog)?;
@@ -230,7 +238,8 @@ impl Job<'_> {
         if is_thorough {
             partitions.iter().try_for_each(|partition| records::check_start(self, partition))?;
         }
-        let mut obstacles = Vec::new();
+        let mut obstacles = Vec::from_iter(hidden.clone());
+        obstacles.extend(hidden::by_outage(&metadata));
         if partitions.iter().any(|it| it.position() < it.end) {
             obstacles.push("the source has new records or open transactions".into());
         }

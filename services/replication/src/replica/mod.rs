@@ -58,5 +58,6 @@ pub use store::control::{Roles, Status};
 pub use store::exclusion::Exclusion;
 pub use store::handle::Replica;
 pub use store::missing::{MissingProgram, program_name, warn_of_index};
+pub use store::pause::FOLLOWING;
 pub use store::recopy::{ForeignKey, PendingCopy, warn_of_virtual_column};
 pub use store::state::{BUCKET, Fault, Role};

@@ -86,13 +86,16 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the role's run is another than `current`.
+    /// Waits until the role's run is another than `current`. None begins while the replica is paused.
     async fn next_run(&self, kind: Kind, current: Option<u64>) -> Config {
         loop {
-            match self.replica.config().await {
-                Ok(Some(config)) if kind.run(&config) != current => return config,
-                _ => self.replica.db.sleep(POLL).await,
+            if let Ok(Some(config)) = self.replica.config().await
+                && kind.run(&config) != current
+                && (current.is_some() || !self.replica.is_paused().await.unwrap_or(true))
+            {
+                return config;
             }
+            self.replica.db.sleep(POLL).await;
         }
     }
 
@@ -162,7 +165,7 @@ impl Supervisor {
 
     async fn measure(&self) {
         loop {
-            if let Ok(Some(status)) = self.replica.status().await {
+            if let Ok(Some(status)) = self.replica.shown_status().await {
                 self.lag.set(status.lag_seconds);
                 self.broken
                     .set(u64::from(status.receiver.fault.or(status.applier.fault).is_some()));

@@ -35,7 +35,7 @@ pub const SQL: Command = Command { grammar: Sql::command, connects: true, run };
 #[command(name = "sql")]
 struct Sql {
     /// The statements, separated by semicolons. Without them, they are read from standard input.
-    /// The word `promote` makes a replica independent of its source, and writable. The word
+    /// The word `promote` makes a replica writable after its source is lost. The word
     /// `switchover` first compares the tables and makes the source read-only
     statements: Option<String>,
     /// The default database

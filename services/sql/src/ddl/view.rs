@@ -58,7 +58,7 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
         default_database,
         columns,
         definer: account,
-        authors: op.session.access.authors(),
+        authors: op.session.authors()?,
         materialized,
         checks_writes,
         collation: Some(op.cx.collation),

@@ -6,7 +6,7 @@
 
 pub mod replication;
 
-use self::replication::{CHANGEFEEDS_BUCKET, FENCE, REPLICA_BUCKET, link};
+use self::replication::{CHANGEFEEDS_BUCKET, FENCE, FOLLOWING, REPLICA_BUCKET, link};
 use handle::db::Bucket;
 use kit::restore::{Rule, Whole};
 use sql_store::restore::BUCKET;
@@ -18,11 +18,14 @@ pub const EVENTS_BUCKET: Bucket = Bucket::system("_sql_events");
 /// How the names of tables begin while `restore --only` fills them.
 pub const STAGED: &str = "_restoring_";
 
-pub const RULES: &[Rule] = &[Rule::Whole(Whole {
-    what: "SQL data",
-    flag: "without-sql",
-    flag_help: "Leave SQL out: databases, tables, the binlog, replication and changefeeds",
-    buckets: &[BUCKET, REPLICA_BUCKET, CHANGEFEEDS_BUCKET, EVENTS_BUCKET],
-    link,
-    fence: Some(FENCE),
-})];
+pub const RULES: &[Rule] = &[
+    Rule::Whole(Whole {
+        what: "SQL data",
+        flag: "without-sql",
+        flag_help: "Leave SQL out: databases, tables, the binlog, replication and changefeeds",
+        buckets: &[BUCKET, REPLICA_BUCKET, CHANGEFEEDS_BUCKET, EVENTS_BUCKET],
+        link,
+        fence: Some(FENCE),
+    }),
+    Rule::Paused(FOLLOWING),
+];

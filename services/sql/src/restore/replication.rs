@@ -1,7 +1,7 @@
 //! What a restore needs of replication.
 
 pub use replication::changefeed::is_interim_name;
-pub use replication::replica::documents;
+pub use replication::replica::{FOLLOWING, documents};
 
 use handle::db::Bucket;
 use kit::restore::{Fence, Link};

@@ -45,7 +45,7 @@ use crate::syntax::cursor::Name;
 use crate::variables::Variables;
 use kit::Caller;
 use kit::resources::Client;
-use sql_query::schema::TableName;
+use sql_query::schema::{Authors, TableName};
 use sql_query::{Plan, Statement};
 use sql_types::{Context, Error, Result, Value};
 use std::sync::Arc;
@@ -306,6 +306,16 @@ impl Session {
     /// Whether it repeats what was defined elsewhere, for a restore, an import or a replica.
     pub fn repeats_definitions(&self) -> bool {
         self.variables.is_restoring || self.replay.is_replicated() || self.access.caller().is_none()
+    }
+
+    /// The authors of a view or a program that it defines now.
+    pub fn authors(&self) -> Result<Authors> {
+        let own = self.access.authors();
+        // A further author takes rights away, but would pay for an event's slot.
+        if !self.variables.authors.is_subset(&own) {
+            self.access.require_on_server(&access::VARIABLES)?;
+        }
+        Ok(&own | &self.variables.authors)
     }
 
     /// Whether the user has a privilege on anything in a database.

@@ -279,7 +279,8 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
             let definer = stored.shown_definer(session.access.definer_for(&stored.definer));
             let text = create_table::view(&stored, &definer);
             let row = row![name, text, "utf8mb4", collation.name()];
-            Listing::with("View,Create View,character_set_client,collation_connection", vec![row])
+            let headings = "View,Create View,character_set_client,collation_connection";
+            show_programs::with_authors(session, (headings, row), &stored.view.authors)
         }
     })
 }

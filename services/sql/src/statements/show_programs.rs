@@ -3,11 +3,12 @@
 use crate::access;
 use crate::catalog::programs::missing;
 use crate::information_schema::programs::{self, is_visible, shows_body};
-use crate::listing::{Listing, row};
+use crate::listing::{Listing, Row, row};
 use crate::schema::programs::create_statement;
 use crate::session::Session;
 use crate::syntax::cursor::Name;
 use crate::syntax::program::Kind;
+use sql_query::schema::Authors;
 use sql_types::{Collation, Error, Result, Value};
 use std::sync::Arc;
 
@@ -69,9 +70,24 @@ pub fn definition(session: &Session, kind: Kind, name: &Name) -> Result<Listing>
         Kind::Trigger => ("Trigger,sql_mode,SQL Original Statement", ",Created:instant"),
         Kind::Event => ("Event,sql_mode,time_zone,Create Event", ""),
     };
-    let mut listing = Listing::with(&format!("{start}:text,{SETTINGS}{end}"), vec![row]);
+    let headings = format!("{start}:text,{SETTINGS}{end}");
+    let mut listing = with_authors(session, (&headings, row), &program.authors);
     // A dump asks for the text unconverted, and loads it in the character set of its author.
     let client = Some(program.client).filter(|it| *it != Collation::Binary);
     Arc::make_mut(&mut listing.table).columns[place].ty.collation = client.unwrap_or_default();
     Ok(listing)
+}
+
+/// The result of SHOW CREATE for a view or a program. A restore gets the authors in a last column,
+/// in the form that `underpin_authors` takes.
+pub fn with_authors(
+    session: &Session,
+    (headings, mut row): (&str, Row),
+    authors: &Authors,
+) -> Listing {
+    if !session.variables.is_restoring {
+        return Listing::with(headings, vec![row]);
+    }
+    row.push(serde_json::json!(authors).to_string().into());
+    Listing::with(&format!("{headings},Authors:text"), vec![row])
 }

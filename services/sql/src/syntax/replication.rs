@@ -20,7 +20,8 @@ pub enum Command {
         all: bool,
     },
     Promote {
-        fences: bool,
+        /// Without a choice, it fences a source that is lost, and fails if the source answers.
+        fences: Option<bool>,
     },
     /// `COPY TABLE … FROM REPLICATION SOURCE`.
     CopyTables(Vec<Name>),
@@ -120,7 +121,8 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         cursor.expect("FROM REPLICATION SOURCE")?;
         Command::CopyTables(names)
     } else if sees(&["PROMOTE REPLICA"]) {
-        Command::Promote { fences: !cursor.take("WITHOUT FENCING") }
+        let choice = cursor.take_any(&["WITH FENCING", "WITHOUT FENCING"]);
+        Command::Promote { fences: choice.map(|it| it == "WITH FENCING") }
     } else if sees(&["SHOW FORMER SOURCE"]) {
         Command::ShowFormerSource
     } else if sees(&["PURGE BINARY LOGS TO", "PURGE MASTER LOGS TO"]) {

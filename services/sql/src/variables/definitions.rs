@@ -240,6 +240,7 @@ pub const ALL: &[Definition] = &[
     constant("tmpdir", Kind::Text, ""),
     both("transaction_isolation", ISOLATION, "REPEATABLE-READ"),
     both("transaction_read_only", Kind::Switch, "OFF"),
+    session("underpin_authors", Kind::Text, ""),
     session("underpin_keep_generated", Kind::Switch, "OFF"),
     session("underpin_max_rows_examined", ANY, "0"),
     both("underpin_max_staleness", Kind::Number(0, 4_000), "0"),

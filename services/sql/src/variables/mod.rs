@@ -9,9 +9,10 @@ use crate::catalog::Catalog;
 use crate::results::Presentation;
 use crate::util::now_micros;
 use definitions::{Definition, VarScope};
+use sql_query::schema::Authors;
 use sql_query::{Settings, Switches};
 use sql_store::Isolation;
-use sql_types::{BlockMode, Charset, Collation, Context, Result, SqlMode, TimeZone, Value};
+use sql_types::{BlockMode, Charset, Collation, Context, Error, Result, SqlMode, TimeZone, Value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -31,6 +32,8 @@ pub struct Variables {
     pub keeps_generated: bool,
     /// `underpin_restoring`, with which a restore logs definitions that MySQL would refuse.
     pub is_restoring: bool,
+    /// `underpin_authors`, with which a restore gives views and programs their saved authors.
+    pub authors: Authors,
     /// Whether `binlog_format` is `STATEMENT`.
     pub logs_statements: bool,
     pub mode: SqlMode,
@@ -230,6 +233,13 @@ impl Variables {
         self.logs_changes = self.number("sql_log_bin") == 1;
         self.keeps_generated = self.number("underpin_keep_generated") == 1;
         self.is_restoring = self.number("underpin_restoring") == 1;
+        self.authors = match self.text("underpin_authors").as_str() {
+            "" => Authors::new(),
+            list => serde_json::from_str(list).map_err(|_| {
+                let what = "Variable 'underpin_authors' takes a JSON array of strings";
+                Error::new(1231, format!("{what}, not '{list:.100}'"))
+            })?,
+        };
         self.logs_statements = self.text("binlog_format") == "STATEMENT";
         self.mode = SqlMode::parse(&self.text("sql_mode"))?;
         self.zone = TimeZone::parse(&self.text("time_zone"))?;

@@ -2,8 +2,8 @@
 
 use super::tombstone::Tombstone;
 use super::{
-    CHANGED, CHANGES_NOTICED, Catalog, TOPICS, Topic, encode_row, former_key, id_key, name_key,
-    read,
+    CHANGED, CHANGES_NOTICED, Catalog, TOPICS, Topic, encode_row, former_key, id_key, late,
+    name_key, read,
 };
 use crate::{Error, Result};
 use handle::db::Transaction;
@@ -34,6 +34,7 @@ impl Catalog {
             });
             let is_recreated = old.is_some() || txn.get(&TOPICS, former_key(name)).await?.is_some();
             let topic = Topic { name: name.into(), is_recreated, ..topic };
+            late::note_restore(&txn, now_ms);
             txn.delete(&TOPICS, name_key(staged));
             txn.set(&TOPICS, name_key(name), topic.encode());
             txn.set(&TOPICS, id_key("id", topic.id), encode_row(|row| row.blob(name.as_bytes())));

@@ -5,6 +5,19 @@ use super::{Held, State, Waiting};
 use crate::{Record, Result, Topic};
 use futures_util::future::BoxFuture;
 use handle::db::Transaction;
+use kit::paused::Work;
+
+/// What a restore pauses. A sender that is asked about a message gives up its local transaction.
+pub(crate) const CHECK_BACKS: Work = Work {
+    name: "check-backs",
+    what: "the check-back of half messages by URL",
+    bucket: "_held",
+    piece: |key, row| {
+        let is_half = key.first() == Some(&State::Half.tag());
+        let half = is_half.then(|| Waiting::decode(State::Half, row.clone()))?.ok()?;
+        (!half.check_url.is_empty()).then_some(key)
+    },
+};
 
 /// How often a half message is checked.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +62,10 @@ impl Held {
             Waiting { state: State::Parked, due_ms: self.topics.now_ms().await?, ..half.clone() }
         } else {
             let Some(record) = self.record(topic, half).await? else { return Ok(()) };
-            let checks = half.checks + u32::from(checker.ask(topic, half, record).await);
+            let is_paused =
+                !half.check_url.is_empty() && CHECK_BACKS.is_paused(self.db(), key).await?;
+            let has_arrived = !is_paused && checker.ask(topic, half, record).await;
+            let checks = half.checks + u32::from(has_arrived);
             let due_ms = self.topics.now_ms().await? + policy.interval_ms;
             Waiting { checks, due_ms, ..half.clone() }
         };

@@ -37,6 +37,7 @@ mod snapshot;
 mod tests;
 mod timers;
 
+pub(crate) use checks::CHECK_BACKS;
 pub use checks::{CheckPolicy, Checker};
 pub(crate) use rows::BUCKET;
 pub(crate) use snapshot::Snapshot;

@@ -27,7 +27,8 @@ async fn rows(topics: &Topics) -> Vec<(Bucket, Bytes, Bytes)> {
     let mut all = Vec::new();
     for bucket in [TOPICS, GROUPS, held::BUCKET] {
         let rows = topics.database().range(&bucket, &Range::prefix("")).await.unwrap();
-        all.extend(rows.into_iter().map(|(key, value)| (bucket.clone(), key, value)));
+        let rows = rows.into_iter().filter(|(key, _)| key != late::RESTORED);
+        all.extend(rows.map(|(key, value)| (bucket.clone(), key, value)));
     }
     all
 }
@@ -129,5 +130,24 @@ async fn a_deletion_that_stalls_at_any_step_spares_the_records_of_the_restored_t
             deletion.await.unwrap();
             assert_eq!(offsets(&to, 0, 10).await.0, [0], "after {steps} steps");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_that_stalls_before_its_commit_spares_the_topic_of_a_later_restore() {
+    let mut refusals = 0;
+    for steps in 1.. {
+        let (topics, to) = used_topic().await;
+        let mut deletion = Box::pin(topics.catalog().delete("orders", None));
+        assert!(run_steps(&mut deletion, steps).await.is_none());
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        if before_restore(&topics, &[to.topic().id]).await.unwrap() == 1 {
+            return assert!(refusals > 0, "the deletion committed in its first step");
+        }
+        let error = deletion.await.unwrap_err().to_string();
+        assert!(error.contains("before the last restore"), "after {steps} steps: {error}");
+        assert_eq!(offsets(&to, 0, 10).await.0, [0], "after {steps} steps");
+        topics.catalog().delete("orders", None).await.unwrap();
+        refusals += 1;
     }
 }

@@ -53,6 +53,7 @@ fn more_parts() -> Vec<Part> {
     let mut parts = parts();
     parts.insert(1, Part::Bucket(Bucket { number: 5_000, name, kind, settings }));
     parts.push(Part::Service { kind: 21, content: Bytes::from_static(b"\x00records") });
+    parts.push(Part::Settings([("limit/1".into(), "65536 allkeys-lru".into())].into()));
     parts
 }
 

@@ -1,13 +1,11 @@
 //! Promotes the replica when its source has been unreachable for `AUTO_PROMOTE_SECONDS`.
 //!
 //! The receiver's silence alone proves nothing, since this cluster may be the one that is stalled.
-//! So it only starts probes, which are new connections. Any answer of the source, also a refused
-//! login, means that it is alive.
+//! So it only starts probes, which are new connections.
 
 use super::fence;
 use crate::is_transient;
 use crate::replica::apply::session::OpenSession;
-use crate::replica::client::login;
 use crate::replica::receive::receiver::HEARTBEAT_MS_MAX;
 use crate::replica::store::exclusion::Exclusion;
 use crate::replica::store::handle::Replica;
@@ -17,17 +15,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(2 * HEARTBEAT_MS_MAX);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     let (db, mut packets, mut failing_since) = (&replica.db, 0, None);
     loop {
         db.sleep(PAUSE).await;
         let Ok(Some(config)) = replica.config().await else { continue };
+        if replica.is_paused().await.unwrap_or(true) {
+            continue;
+        }
         let earlier = std::mem::replace(&mut packets, replica.packets.load(Ordering::Relaxed));
         if !config.is_promoting {
             let probed_at = db.now();
-            if packets != earlier || !is_watched(&config) || answers(replica, &config).await {
+            if packets != earlier
+                || !is_watched(&config)
+                || replica.is_answered_by(&config.source).await
+            {
                 failing_since = None;
                 continue;
             }
@@ -55,17 +58,6 @@ fn is_watched(config: &Config) -> bool {
         && config.source_id != 0
         && !config.is_untried
         && config.import_filter.is_none()
-}
-
-async fn answers(replica: &Replica, config: &Config) -> bool {
-    match replica.db.within(PROBE_TIMEOUT, login::connect(&config.source, 0)).await {
-        Some(Ok(connection)) => {
-            connection.quit().await;
-            true
-        }
-        Some(Err(error)) => !matches!(error.code, 2003 | 2013),
-        None => false,
-    }
 }
 
 /// Each step can be repeated, and the mark has the next elected node do that.

@@ -36,6 +36,7 @@ impl Replica {
     /// The server to which writes may be forwarded. It fails once a promotion has begun.
     pub async fn forwarding_source(&self) -> Result<Option<Source>> {
         match self.config().await? {
+            Some(_) if self.is_paused().await? => Ok(None),
             Some(config) if config.refuses_forwarding() => Err(Error::new(
                 1290,
                 "The replica is being promoted, and forwards nothing; try again. If the promotion \
@@ -73,6 +74,9 @@ impl Replica {
         self.end_import().await?;
         self.mark_handover(true).await?;
         let source = self.source().await?.ok_or_else(no_source)?;
+        if self.is_paused().await? {
+            return Ok(Handover::default());
+        }
         let own = Identity::load(&self.store).await?;
         let asked = self
             .db

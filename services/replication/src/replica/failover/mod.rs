@@ -4,5 +4,6 @@ pub mod automatic;
 pub mod errant;
 pub mod fence;
 pub mod handover;
+pub mod probe;
 pub mod reset;
 pub mod switchover;

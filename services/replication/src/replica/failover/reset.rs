@@ -37,6 +37,7 @@ impl Replica {
         progress::forget(&self.db).await?;
         if all {
             missing::forget(&self.db).await?;
+            self.end_pause().await?;
         }
         renames::forget_unchecked(&self.db).await?;
         self.forget_prepared().await?;
@@ -49,7 +50,7 @@ impl Replica {
         self.end_import().await?;
         self.check_not_copying().await?;
         self.mark_handover(true).await?;
-        let before = self.status().await?.ok_or_else(no_source)?;
+        let before = self.shown_status().await?.ok_or_else(no_source)?;
         self.stop(Roles { receiver: true, applier: false }).await?;
         self.start(Roles { receiver: false, applier: true }).await?;
         let Status { received, applied, .. } = loop {

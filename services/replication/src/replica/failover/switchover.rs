@@ -23,7 +23,8 @@ impl Copier<'_> {
     /// Compares the tables, makes the source read-only, and applies its last transaction. If that
     /// fails, the source takes writes as before. Returns the names of what is uncertain.
     pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
-        if !self.replica.config().await?.is_some_and(|config| config.is_running()) {
+        let is_running = self.replica.config().await?.is_some_and(|config| config.is_running());
+        if !is_running || self.replica.is_paused().await? {
             return Err(Error::new(
                 1872,
                 "A switchover needs a running replica; run START REPLICA",

@@ -22,6 +22,9 @@ pub(crate) const EPOCH: u64 = 1 << 62;
 /// A segment takes further transactions until they have this size.
 const SEGMENT_BYTES: u64 = 256 << 10;
 const FILE: &str = "saved";
+/// The author of the views and programs that are defined again, since a binlog names none. No user
+/// has this number, so they get no rights outside SQL.
+pub const UNKNOWN_AUTHOR: &str = "(unknown) 18446744073709551615";
 
 type Done = Result<(), Failed>;
 type TakeRow<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Done;
@@ -78,7 +81,9 @@ impl Replay {
     pub fn finish(mut self, take: TakeRow<'_>) -> Done {
         self.end_segment(take)?;
         let applier = Role { run: Some(1), fault: None };
-        take(CONFIG.into(), crate::encode(&Config { epoch: EPOCH, applier, ..Config::default() }))
+        let mut config = Config { epoch: EPOCH, applier, ..Config::default() };
+        config.source.authors.insert(UNKNOWN_AUTHOR.into());
+        take(CONFIG.into(), crate::encode(&config))
     }
 
     fn end_segment(&mut self, take: TakeRow<'_>) -> Done {

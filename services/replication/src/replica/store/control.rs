@@ -3,7 +3,7 @@
 use super::handle::{Failure, Replica};
 use super::missing::{self, MissingProgram};
 use super::recopy::PendingCopy;
-use super::state::{self, Applied, BUCKET, CONFIG, Config, RECEIVED, Received, Role};
+use super::state::{self, Applied, BUCKET, CONFIG, Config, Fault, RECEIVED, Received, Role};
 use super::{progress, relay};
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Coordinates;
@@ -96,6 +96,19 @@ impl Replica {
         }))
     }
 
+    /// The same for people, to whom a paused replica is a stopped one with a reason.
+    pub async fn shown_status(&self) -> Result<Option<Status>> {
+        let Some(mut status) = self.status().await? else { return Ok(None) };
+        if self.is_paused().await? {
+            let message = format!("A restore has paused the replica; run {}", kit::paused::RESUME);
+            let seconds = self.db.time().await.map_err(database_error)?.as_secs();
+            let fault = status.receiver.run.map(|_| Fault { code: 1872, message, seconds });
+            status.receiver = Role { run: None, fault: fault.or(status.receiver.fault) };
+            (status.applier.run, status.is_connected) = (None, false);
+        }
+        Ok(Some(status))
+    }
+
     /// The GTIDs of this cluster and those that it has applied, as of the transaction's snapshot.
     pub async fn executed(txn: &Transaction, identity: &Identity) -> Result<Coordinates> {
         let last = txn.snapshot().await.map_err(store_error)?.feed_sequence;
@@ -157,11 +170,16 @@ impl Replica {
         changed.await
     }
 
-    /// Starts roles that are stopped, and forgets their errors.
+    /// Starts roles that are stopped, and forgets their errors. After a restore, all count as stopped.
     pub async fn start(&self, roles: Roles) -> Result<()> {
+        let is_paused = self.is_paused().await?;
         let started = self.update(|config| {
             let mut config =
                 config.filter(|it| !it.source.host.is_empty()).ok_or_else(no_source)?;
+            if is_paused {
+                (config.receiver.run, config.applier.run) = (None, None);
+                (config.is_connected, config.is_promoting) = (false, false);
+            }
             config.is_promoting &= !roles.receiver;
             config.is_handing_over &= !roles.receiver;
             let Config { receiver, applier, .. } = &mut config;
@@ -173,6 +191,9 @@ impl Replica {
             Ok(Some(config))
         });
         started.await?;
+        if is_paused {
+            self.end_pause().await?;
+        }
         self.task.announce().await;
         Ok(())
     }

@@ -5,6 +5,7 @@ pub mod control;
 pub mod exclusion;
 pub mod handle;
 pub mod missing;
+pub mod pause;
 pub mod pieces;
 pub mod progress;
 pub mod recopy;

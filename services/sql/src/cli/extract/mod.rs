@@ -3,6 +3,7 @@
 //! A temporary node serves the backup's tables. Each is copied with INSERT into a table of another
 //! name, and then all are renamed at once, so clients never see half of them.
 
+mod authors;
 mod definition;
 mod document;
 mod live;
@@ -31,6 +32,7 @@ const SETTINGS: &str = "SET NAMES utf8mb4; SET time_zone = '+00:00', foreign_key
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', autocommit = 1, \
     sql_select_limit = 18446744073709551615, max_execution_time = 0, \
     group_concat_max_len = 4294967295";
+const RESTORING: &str = "SET underpin_restoring = ON";
 
 pub const KIND: Kind = Kind {
     name: "sql",
@@ -98,7 +100,8 @@ fn connect(node: &TemporaryNode) -> mysql::Result<Conn> {
     let options = OptsBuilder::new().ip_or_hostname(Some(address.ip().to_string()));
     let options = options.tcp_port(address.port()).prefer_socket(false);
     let options = options.user(Some("default")).pass(Some(&node.password));
-    Conn::new(options.max_allowed_packet(Some(1 << 30)).init(SETTINGS.split("; ").collect()))
+    let settings = SETTINGS.split("; ").chain([RESTORING]).collect();
+    Conn::new(options.max_allowed_packet(Some(1 << 30)).init(settings))
 }
 
 fn unreadable(error: mysql::Error) -> Failed {
@@ -212,7 +215,7 @@ impl Extraction {
 
     /// Has the cluster accept the saved definitions that would stop a MySQL replica.
     fn announce(&mut self) -> Result<(), Failed> {
-        match self.live.run("SET underpin_restoring = ON") {
+        match self.live.run(RESTORING) {
             // A user who may not set it gets an error for each of them.
             Err(failed) if !failed.what.starts_with("1227 ") => Err(failed),
             _ => Ok(()),
@@ -332,9 +335,14 @@ impl Extraction {
                     (&self.from.database, &self.to.database),
                     objects,
                 );
-                let all =
-                    format!("USE {database}; SET collation_connection = {collation}; {create}");
-                if let Err(mut failed) = self.live.run(&all) {
+                let (authors, reset) = authors::statements(&view, &self.show("VIEW", &view, 4)?);
+                let created = self.live.run(&format!(
+                    "USE {database}; {authors}SET collation_connection = {collation}; {create}"
+                ));
+                if !reset.is_empty() {
+                    self.live.run(&format!("{reset}DO 0"))?;
+                }
+                if let Err(mut failed) = created {
                     if self.request.overwrites && self.live_tables()?.contains(&view) {
                         failed.what = "a table has its name; rename or drop that table".into();
                     }

@@ -2,7 +2,7 @@
 
 use super::moved::{mentions, moved};
 use super::publish::interim_name;
-use super::{Extraction, definition, unreadable};
+use super::{Extraction, authors, definition, unreadable};
 use crate::cli::{cell, items};
 use crate::text::{quote_name, quote_string};
 use kit::cli::report::{Exit, Failed, say};
@@ -23,7 +23,7 @@ struct Program {
     /// Those before the CREATE statement, each with its delimiter.
     settings: String,
     text: String,
-    /// Those that take back what has changed outside the session, each with its delimiter.
+    /// Those that take back what must not outlast it, each with its delimiter.
     reset: String,
 }
 
@@ -151,7 +151,9 @@ fn read(
         settings += &format!("{}; ", it.to.set_collation(&own));
         (reset, it.changes_collation) = (format!("{}; ", it.to.set_collation(&it.collation)), true);
     }
-    Ok(Program { settings, text, reset })
+    let saved = row.as_ref().and_then(|row| row.get_opt::<String, _>("Authors")?.ok());
+    let (authors, forget) = authors::statements(name, &saved.unwrap_or_default());
+    Ok(Program { settings: settings + &authors, text, reset: reset + forget })
 }
 
 /// Copies one program. `objects` are the database's tables, views and routines.

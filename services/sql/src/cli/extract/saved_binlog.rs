@@ -1,5 +1,7 @@
 //! The binlog in a point of an archive, for `archive list --transactions` and `restore --before`.
 
+pub(super) use replication::replica::replay::UNKNOWN_AUTHOR;
+
 use super::{connect, unreadable};
 use crate::catalog::stored;
 use crate::ddl::replica_safety::repeat::ROWS_FOLLOW;

@@ -71,7 +71,7 @@ fn define(
         database_collation: database_collation(op, edit, &name)?,
         name,
         definer: definer(op, change)?,
-        authors: op.session.access.authors(),
+        authors: op.session.authors()?,
         mode: op.cx.mode.0,
         client: op.session.variables.dialect().client,
         collation: op.cx.collation,

@@ -109,8 +109,11 @@ async fn execute(
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {
-            let kind = if *fences { Promotion::Fenced } else { Promotion::Unfenced };
+            let kind = if *fences == Some(false) { Promotion::Unfenced } else { Promotion::Fenced };
             let exclusion = replica.exclude_others().await?;
+            if fences.is_none() {
+                replica.check_source_is_lost().await?;
+            }
             return promotion::promote(session, &exclusion, kind, &[]).await.map(Some);
         }
         Command::ShowFormerSource => {
@@ -118,7 +121,7 @@ async fn execute(
         }
         Command::ShowReplica { old_names } => {
             let executed = engine.executed().await?;
-            let mut status = replica.status().await?;
+            let mut status = replica.shown_status().await?;
             if let Some(status) = status.as_mut().filter(|it| !it.missing_programs.is_empty()) {
                 replica_status::forget_created(status, &*engine.newest_catalog().await?);
             }
