@@ -135,18 +135,23 @@ pub const END_TO_END_PACKAGE: &str = "underpin-e2e";
 
 /// The command that runs the tests of all packages except these. Most tests spend their time
 /// waiting, so more of them run at once than there are processors. The harness has ports for twelve.
+///
+/// `UNDERPIN_SKIP` names tests to leave out, such as those that need a mount: parts of their names,
+/// separated by spaces.
 pub fn tests_except(packages: &[&str]) -> Command {
+    let skipped = std::env::var("UNDERPIN_SKIP").unwrap_or_default();
+    let skips = skipped.split_whitespace().flat_map(|name| ["--skip", name]);
     if has_nextest() {
         let threads = (thread::available_parallelism().map_or(2, usize::from) * 5 / 2).clamp(4, 12);
         let filter: String = packages.iter().map(|it| format!(" - package(={it})")).collect();
         let mut command = cargo(&["nextest", "run", "--workspace", "--locked", "--no-tests=pass"]);
         command.args(["--status-level=pass", &format!("--test-threads={threads}")]);
-        command.args(["-E", &format!("all(){filter}")]);
+        command.args(["-E", &format!("all(){filter}"), "--"]).args(skips);
         return command;
     }
     let mut command = cargo(&["test", "--workspace", "--locked", "--tests", "--no-fail-fast"]);
     command.args(packages.iter().flat_map(|package| ["--exclude", package]));
-    command.args(["--", "--test-threads=4"]);
+    command.args(["--", "--test-threads=4"]).args(skips);
     command
 }
 

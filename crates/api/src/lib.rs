@@ -345,8 +345,10 @@ pub struct Status {
     pub memory_bytes: u64,
     /// Bytes in memtables that are in no table yet.
     pub unflushed_bytes: u64,
-    /// These are so many that writes are refused until some are written out.
+    /// These are so many that writes wait until some are written out.
     pub memtables_full: bool,
+    /// How its disk keeps up.
+    pub disk: DiskStatus,
     /// Ids that it made.
     pub ids: IdCounts,
 }
@@ -368,6 +370,29 @@ impl Status {
             ),
         })
     }
+}
+
+/// How a node's disk keeps up, and what is written to it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DiskStatus {
+    /// From 0 to 100: how much writers are slowed down. At 100 they wait.
+    pub pressure: u8,
+    /// Writes that were slowed down since the node started.
+    pub paced_writes: u64,
+    /// Bytes of the table files.
+    pub tables_bytes: u64,
+    /// About how many of those merging everything would free.
+    pub garbage_bytes: u64,
+    /// Sorted runs of table files.
+    pub runs: u64,
+    /// Bytes that flushes have written since the node started.
+    pub flushed_bytes: u64,
+    /// The same of merges.
+    pub merged_bytes: u64,
+    /// Bytes of rows that splits and merges of shards have copied from here since the node started.
+    pub split_bytes: u64,
+    /// What the scrubber has found in a table file, and what to do about it.
+    pub damage: Option<String>,
 }
 
 /// A database or bucket with a size limit.
@@ -417,6 +442,8 @@ pub struct NodeStatus {
     pub live: bool,
     /// Whether it has reported that its disk is full.
     pub disk_full: bool,
+    /// Whether it has reported a damaged table file.
+    pub is_damaged: bool,
     /// Whether it ran the previous release when it was last reached.
     pub is_outdated: bool,
     /// The wall clock's offset against this node's, in milliseconds.

@@ -9,6 +9,8 @@ use resources::connections::Pool;
 
 /// What each node keeps for its files and its peers.
 const KEPT: u64 = 512;
+/// Of the descriptors beyond so many, a quarter keeps more table files open, up to as many a node.
+const PLENTY: u64 = 32_768;
 
 /// The client connections of a process.
 #[derive(Clone, Debug)]
@@ -17,15 +19,23 @@ pub struct Connections {
     pub pool: Pool,
     /// How many there can be.
     pub capacity: usize,
+    /// How many more table files than usual each node may keep open.
+    pub more_table_files: usize,
 }
 
 impl Connections {
     /// For a process with so many nodes, which each run these services.
     pub fn of_process(nodes: u64, services: &[kit::Service]) -> Connections {
-        let capacity = capacity(raise(), nodes);
+        let descriptors = raise();
+        let for_tables = (descriptors.saturating_sub(PLENTY) / 4 / nodes).min(PLENTY);
+        let capacity = capacity(descriptors - for_tables * nodes, nodes);
         // HTTP, Redis and ZooKeeper have listeners too.
         let listeners = (crate::services::listeners(services).len() + 3) * nodes as usize;
-        Connections { pool: Pool::new(capacity, listeners), capacity }
+        Connections {
+            pool: Pool::new(capacity, listeners),
+            capacity,
+            more_table_files: for_tables as usize,
+        }
     }
 
     /// How many of `wanted` connections one listener can have.

@@ -147,7 +147,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let Tuning {
         node,
         limits,
-        disk,
+        mut disk,
         timeout,
         drain,
         discovery,
@@ -156,6 +156,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     } = setup.tuning;
     let value_bytes_max = node.limits.value_bytes_max;
     let connections_max = setup.connections.grant(limits.connections_max);
+    disk.tables.open_files_max += setup.connections.more_table_files;
     let pool = setup.connections.pool;
     let client_bytes_max = limits.client_bytes_max;
     let has_io_threads = limits.io_threads > 0;

@@ -186,6 +186,8 @@ pub struct Metrics {
     pub log_batches: Counter,
     /// Records that turns gave to the log.
     pub log_records: Counter,
+    /// About the bytes of those records.
+    pub log_bytes: Counter,
     /// 1 while the log has no room.
     pub log_full: Gauge,
     /// Questions to the tables.

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use storage::directory::{self, DirectoryLock, TABLES_DIRECTORY};
 use storage::disk::{Disk, RealDisk};
-use storage::tables::{LsmOptions, LsmTables, RangeLimit, Tables, TablesError};
+use storage::tables::{LsmTables, RangeLimit, Tables, TablesError, TablesOptions};
 use storage::wal::{Recovered, Wal, WalOptions};
 
 /// Rows and bytes of one read at the start.
@@ -22,7 +22,7 @@ pub struct DiskOptions {
     /// The log; its owner is filled in from the directory.
     pub wal: WalOptions,
     /// The tables.
-    pub tables: LsmOptions,
+    pub tables: TablesOptions,
 }
 
 /// Makes a data directory for a node that does not exist yet. A server never does this by itself.
@@ -74,6 +74,7 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
     );
     let system_rows = system_rows(&*tables).map_err(text)?;
     let fresh = directory::start(&mut disk).map_err(text)?;
+    let can_roll_back = directory::is_of_previous(&mut disk).map_err(text)?;
     let (wal, recovered) =
         Wal::open(Box::new(disk), owned(&options.wal, &identity)).map_err(text)?;
     if let Some(torn) = recovered.torn {
@@ -81,7 +82,17 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
         tracing::info!(%node, at = %torn, "the log ended in an incomplete batch, which was discarded");
     }
     let (lock, segments) = (Box::new(lock), Box::new(RealDisk::new(path)));
-    Ok(Opened { lock, identity, wal, recovered, tables, segments, system_rows, fresh })
+    Ok(Opened {
+        lock,
+        identity,
+        wal,
+        recovered,
+        tables,
+        segments,
+        system_rows,
+        fresh,
+        can_roll_back,
+    })
 }
 
 fn owned(options: &WalOptions, identity: &Identity) -> WalOptions {
@@ -120,6 +131,8 @@ pub struct Opened {
     pub system_rows: Vec<(Bytes, Bytes)>,
     /// No process ever ran on it.
     pub fresh: bool,
+    /// Its cluster has the previous release's version, so that release may have run here last.
+    pub can_roll_back: bool,
 }
 
 impl fmt::Debug for Opened {

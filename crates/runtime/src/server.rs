@@ -21,6 +21,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use wire::visitor::Introduce;
 
+/// How long an upgraded node keeps the way back open, unless an operator finalizes the upgrade.
+const ROLLBACK_TIME: Duration = Duration::from_secs(24 * 3_600);
+
 /// How a node ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exit {
@@ -159,7 +162,17 @@ pub fn start_opened(
     }
     let (clients, client_addresses): (Vec<_>, Vec<_>) = clients.into_iter().unzip();
     let bad = |text| StartError::Data { path: options.data.clone(), text };
-    let Opened { lock, identity, wal, recovered, tables, segments, system_rows, fresh } = opened;
+    let Opened {
+        lock,
+        identity,
+        wal,
+        recovered,
+        tables,
+        segments,
+        system_rows,
+        fresh,
+        can_roll_back,
+    } = opened;
 
     let clock = Clock::new(options.clock);
     let metrics =
@@ -180,7 +193,10 @@ pub fn start_opened(
         client_address: options.client_address,
         version: options.version,
     };
-    let core = Node::new(options.node, boot, clock.now()).map_err(bad)?;
+    let wait = if can_roll_back { ROLLBACK_TIME } else { Duration::ZERO };
+    let finalize_after = options.node.finalize_after.map(|own| own.max(wait));
+    let core = Node::new(node::Options { finalize_after, ..options.node }, boot, clock.now())
+        .map_err(bad)?;
     let (helpers, threads) = Helpers::start(
         &node.to_string(),
         wal,

@@ -374,6 +374,7 @@ fn draw_options(random: &mut Random) -> Options {
     options.flush_log_bytes = log_between(random, 4 << 10, 4 << 20);
     options.snapshot_chunks = random.between(1, 4) as usize;
     options.move_bytes_per_second = options.flush_log_bytes * 16;
+    options.paced_bytes_per_second = options.flush_log_bytes * 64;
     options.memtables_bytes_max = options.engine.memtable_bytes * random.between(4, 64) as usize;
     options
 }

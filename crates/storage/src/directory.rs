@@ -26,7 +26,7 @@
 //! ```
 
 use crate::disk::{Disk, RealDisk, is_full};
-use crate::tables::{LsmOptions, LsmTables, TablesError};
+use crate::tables::{LsmTables, TablesError, TablesOptions};
 use crate::wal::{Wal, WalError, WalOptions};
 use base::checksum::crc32c;
 use base::{ClusterId, ClusterVersion, Incarnation, NodeId};
@@ -182,7 +182,7 @@ pub fn format(
     path: &Path,
     identity: &Identity,
     wal: &WalOptions,
-    tables: LsmOptions,
+    tables: TablesOptions,
 ) -> Result<(), DirectoryError> {
     let mut disk = RealDisk::new(path);
     disk.create_dir("").map_err(io_error(format!("creating {}", path.display())))?;
@@ -252,6 +252,11 @@ pub fn start(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
 /// Whether the directory's cluster is known to have reached this version.
 pub fn has_reached(disk: &mut dyn Disk, version: ClusterVersion) -> Result<bool, DirectoryError> {
     Ok(read_with_format(disk)?.1 >= format_of(version))
+}
+
+/// Whether the directory's cluster has the previous version. That of a new directory is not known yet.
+pub fn is_of_previous(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
+    Ok(read_with_format(disk)?.1 == format_of(ClusterVersion::PREVIOUS))
 }
 
 /// Raises the directory's format, so that releases before this version refuse to open it.
@@ -472,8 +477,8 @@ mod tests {
     fn a_real_directory_is_formatted_once_and_opened_by_one() {
         let path = std::env::temp_dir().join(format!("underpin-directory-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&path);
-        format(&path, &identity(), &wal_options(), LsmOptions::default()).unwrap();
-        let again = format(&path, &identity(), &wal_options(), LsmOptions::default());
+        format(&path, &identity(), &wal_options(), TablesOptions::default()).unwrap();
+        let again = format(&path, &identity(), &wal_options(), TablesOptions::default());
         assert!(matches!(again, Err(DirectoryError::Formatted { .. })), "{again:?}");
         let held = DirectoryLock::take(&path).unwrap();
         let error = DirectoryLock::take(&path).unwrap_err().to_string();
@@ -484,8 +489,8 @@ mod tests {
         assert_eq!(read(&mut disk).unwrap(), identity());
         // What is left when a crash came before the identity was written is made again.
         std::fs::remove_file(path.join(IDENTITY)).unwrap();
-        format(&path, &identity(), &wal_options(), LsmOptions::default()).unwrap();
-        LsmTables::open(&path.join(TABLES_DIRECTORY), LsmOptions::default()).unwrap();
+        format(&path, &identity(), &wal_options(), TablesOptions::default()).unwrap();
+        LsmTables::open(&path.join(TABLES_DIRECTORY), TablesOptions::default()).unwrap();
         Wal::open(Box::new(disk), wal_options()).unwrap();
         std::fs::remove_dir_all(&path).unwrap();
     }

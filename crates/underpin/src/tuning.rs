@@ -31,9 +31,10 @@ pub fn among(config: &Config, nodes: u64) -> Tuning {
     node.raft.retain_bytes_max = size("log.retention_bytes");
     node.catch_up_bytes_max = size("log.catch_up_bytes");
     node.flush_log_bytes = config.number("storage.flush_log_bytes");
+    disk.tables.scrub_period = Duration::from_millis(config.number("storage.scrub_interval_ms"));
     disk.tables.compresses = config.compresses_tables;
     node.liveness.support_ns = ns("raft.support_ms");
-    node.holds_upgrade = config.holds_upgrade;
+    node.finalize_after = node.finalize_after.filter(|_| !config.holds_upgrade);
     node.raft.lease_reads = config.lease_reads;
     node.raft.election_ns_min = ns("raft.election_ms");
     node.raft.election_ns_max = node.raft.election_ns_min * 5 / 2;

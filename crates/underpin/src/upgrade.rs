@@ -1,4 +1,4 @@
-//! `underpin upgrade`: ends an upgrade that `[upgrade] finalize = "manual"` has held back.
+//! `underpin upgrade`: finalizes an upgrade at once.
 
 use crate::cli::Done;
 use crate::connect::Connect;
@@ -14,8 +14,8 @@ pub enum Verb {
     /// Let the cluster use the formats of the new release
     ///
     /// Afterwards no node can go back to the previous release. Every node must be up and run the
-    /// new one. Without the setting `[upgrade] finalize = "manual"`, the cluster does this by itself
-    /// when its last node is upgraded.
+    /// new one. The cluster does this by itself when each node has run the new release for a day,
+    /// unless one has the setting `[upgrade] finalize = "manual"`.
     Finalize(Connect),
 }
 

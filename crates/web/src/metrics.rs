@@ -324,6 +324,11 @@ impl Page {
                 &metrics.log_batches,
             ),
             ("underpin_log_records_total", "Records written to the log.", &metrics.log_records),
+            (
+                "underpin_log_written_bytes_total",
+                "Bytes of the records written to the log.",
+                &metrics.log_bytes,
+            ),
             ("underpin_fetches_total", "Reads from tables on disk.", &metrics.fetches),
             ("underpin_flushes_total", "Memtables flushed to disk.", &metrics.flushes),
             ("underpin_compactions_total", "Compaction steps completed.", &metrics.compactions),
@@ -408,13 +413,60 @@ impl Page {
         );
         self.gauge(
             "underpin_memtables_full",
-            "1 if writes are refused until memtables are flushed.",
+            "1 if all writes wait until memtables are flushed.",
             &labels,
             status.memtables_full,
         );
+        self.disk(&labels, &status.disk);
         self.ids(&labels, status.ids);
         self.peers(node, status);
         self.shards(node, status);
+    }
+
+    fn disk(&mut self, labels: &[(&str, &str)], disk: &api::DiskStatus) {
+        let gauges = [
+            (
+                "underpin_write_pressure_percent",
+                "How much writers are slowed down because the disk is behind. At 100 they wait.",
+                disk.pressure.into(),
+            ),
+            ("underpin_tables_bytes", "Bytes of the table files.", disk.tables_bytes),
+            (
+                "underpin_tables_garbage_bytes",
+                "Estimated bytes of overwritten and deleted rows in the table files.",
+                disk.garbage_bytes,
+            ),
+            ("underpin_tables_runs", "Sorted runs that a read of the tables may visit.", disk.runs),
+            (
+                "underpin_tables_damaged",
+                "1 if the scrubber has found a damaged table file.",
+                disk.damage.is_some().into(),
+            ),
+        ];
+        for (name, help, value) in gauges {
+            self.gauge(name, help, labels, value);
+        }
+        let counters = [
+            ("underpin_paced_writes_total", "Writes that were slowed down.", disk.paced_writes),
+            (
+                "underpin_flush_written_bytes_total",
+                "Bytes that flushes have written.",
+                disk.flushed_bytes,
+            ),
+            (
+                "underpin_compaction_written_bytes_total",
+                "Bytes that compactions have written.",
+                disk.merged_bytes,
+            ),
+            (
+                "underpin_split_copied_bytes_total",
+                "Bytes of rows that were copied to split or merge shards.",
+                disk.split_bytes,
+            ),
+        ];
+        for (name, help, value) in counters {
+            self.counter(name, help, labels, value);
+        }
     }
 
     fn ids(&mut self, labels: &[(&str, &str)], ids: IdCounts) {

@@ -73,8 +73,14 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
         found.push(problem(false, what, help));
     }
     found.extend(status.upgrade().map(|(what, help)| problem(false, what, help)));
-    if status.memtables_full {
-        let what = format!("the disk of {node} does not keep up, so writes are refused for now");
+    found.extend(status.nodes.iter().filter(|peer| peer.is_damaged).map(|peer| {
+        let what = format!("a table file of {} is damaged", peer.node);
+        let help = "its log names the file. The node stops when it reads the damage, so run \
+                    \"underpin node rebuild\" on it now, or restore a backup if it is the only one";
+        problem(true, what, help)
+    }));
+    if status.disk.pressure >= 100 {
+        let what = format!("the disk of {node} does not keep up, so writes wait");
         found.push(problem(true, what, "write less at a time, or give it a faster disk"));
     }
     found

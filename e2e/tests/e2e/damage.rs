@@ -157,3 +157,20 @@ fn a_directory_belongs_to_one_process_and_one_life_of_a_node() {
     cluster::agree(&cluster);
     assert_eq!(resp::reply(cluster.addresses()[node], &["GET", "a"]).text(), "1");
 }
+
+#[test]
+fn status_on_any_node_reports_a_damaged_table_that_nobody_has_read() {
+    let settings = "\n[storage]\nflush_log_bytes = \"64 KiB\"\nscrub_interval_ms = 1000\n";
+    let cluster = Servers::start_with(3, &Setup { settings, ..Setup::default() });
+    let mut conn = Conn::open(cluster.address(0), wait::READY).unwrap();
+    assert_eq!(conn.repeated(&["SET", "cold", &"v".repeat(100_000)]).text(), "OK");
+    let is_whole = |path: &PathBuf| fs::metadata(path).is_ok_and(|file| file.len() > 100_000);
+    let table = || files(&cluster.data(1).join("tables/tables"), "").into_iter().find(is_whole);
+    flip(&wait::until("a table", wait::READY, table), 50_000);
+    for asked in [1, 2] {
+        wait::until("the report", wait::READY, || {
+            let status = underpin_e2e::http::get(cluster.http(asked), "/v1/status?brief").ok()?;
+            status.contains("a table file of n2 is damaged").then_some(())
+        });
+    }
+}

@@ -28,19 +28,15 @@ const BALLAST: usize = 24 << 20;
 pub struct Mount(PathBuf);
 
 impl Mount {
-    /// Mounts one, if we may.
-    pub fn new(at: &Path) -> Result<Mount, String> {
+    pub fn new(at: &Path) -> Mount {
         fs::create_dir_all(at).unwrap();
         let mount = ["-t", "tmpfs", "-o", DISK, "underpin-e2e"];
         let output = Command::new("mount").args(mount).arg(at).output().expect("mount runs");
-        match output.status.success() {
-            true => Ok(Mount(at.to_path_buf())),
-            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
-        }
+        let why = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{why}run this test as root, or name it in UNDERPIN_SKIP");
+        Mount(at.to_path_buf())
     }
-}
 
-impl Mount {
     /// Fills it to the last byte.
     fn fill(&self) -> PathBuf {
         let path = self.0.join("filler");
@@ -66,14 +62,10 @@ struct Small {
 }
 
 impl Small {
-    /// None, and a word about it, where nothing can be mounted.
-    fn start() -> Option<Small> {
+    fn start() -> Small {
         let folder = Folder::new("disks");
-        let mounts: Result<Vec<Mount>, String> =
+        let mounts: Vec<Mount> =
             (1..=3).map(|node| Mount::new(&folder.join(&format!("disk{node}")))).collect();
-        let mounts = mounts
-            .inspect_err(|why| println!("skipped: no small disk can be mounted: {why}"))
-            .ok()?;
         let disks: Vec<PathBuf> = mounts.iter().map(|mount| mount.0.clone()).collect();
         let link = |home: &Path| {
             let node = home.to_string_lossy().chars().last().and_then(|c| c.to_digit(10)).unwrap();
@@ -84,7 +76,7 @@ impl Small {
             ballast.write_all(&vec![1; BALLAST]).unwrap();
         };
         let setup = Setup { settings: SETTINGS, prepare: &link, ..Setup::default() };
-        Some(Small { cluster: Servers::start_with(3, &setup), mounts, _folder: folder })
+        Small { cluster: Servers::start_with(3, &setup), mounts, _folder: folder }
     }
 
     fn conn(&self, node: usize) -> Conn {
@@ -192,7 +184,7 @@ fn value(number: usize) -> String {
 /// One disk of three: the cluster goes on without it, whoever led.
 #[test]
 fn a_leader_with_a_full_disk_hands_over_to_a_node_with_room() {
-    let Some(small) = Small::start() else { return };
+    let small = Small::start();
     let leader = cluster::leader(&small.cluster);
     let filler = small.mounts[leader].fill();
     let mut conn = small.conn((leader + 1) % 3);
@@ -211,7 +203,7 @@ fn a_leader_with_a_full_disk_hands_over_to_a_node_with_room() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_a_full_disk_refuses_writes_and_recovers_unaided() {
-    let Some(small) = Small::start() else { return };
+    let small = Small::start();
     let keys = small.fill();
     for node in 0..3 {
         let mut conn = small.conn(node);
@@ -238,7 +230,7 @@ fn deep_a_full_disk_refuses_writes_and_recovers_unaided() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
-    let Some(mut small) = Small::start() else { return };
+    let mut small = Small::start();
     let keys = small.fill_to_the_last_byte();
     let kept = keys / 10;
     let half = kept + (keys - kept) / 2;
@@ -246,7 +238,6 @@ fn deep_deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
     small.kill_all_and_start();
     small.delete(half..keys);
     small.takes_writes_again();
-    // A node that has fallen behind has room for a snapshot only while the shard is small.
     cluster::agree(&small.cluster);
 
     let mut conn = small.conn(1);
@@ -270,7 +261,7 @@ fn deep_deletes_on_a_disk_without_a_free_byte_lose_nothing_and_writes_go_on() {
 #[test]
 #[ignore = "deep tier"]
 fn deep_flushall_alone_frees_a_disk_without_a_free_byte() {
-    let Some(mut small) = Small::start() else { return };
+    let mut small = Small::start();
     let keys = small.fill_to_the_last_byte();
     let mut conn = small.conn(2);
     assert_eq!(conn.call(&["FLUSHALL"]).unwrap().text(), "OK");
@@ -286,5 +277,31 @@ fn deep_flushall_alone_frees_a_disk_without_a_free_byte() {
             (reply.text() == "OK").then_some(())
         });
     }
+    cluster::agree(&small.cluster);
+}
+
+/// The deletes lie behind writes that it has no room for, and a snapshot does not fit beside its rows.
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_follower_that_was_full_first_gives_up_its_rows_and_returns() {
+    let small = Small::start();
+    let leader = cluster::leader(&small.cluster);
+    let (full, mut conn) = ((leader + 1) % 3, small.conn(leader));
+    let mut set =
+        |number| assert_eq!(conn.repeated(&["SET", &key(number), &value(number)]).text(), "OK");
+    for node in (0..3).filter(|node| *node != full) {
+        fs::remove_file(small.mounts[node].0.join("ballast")).unwrap();
+    }
+    (0..300).for_each(&mut set);
+    cluster::agree(&small.cluster);
+    small.mounts[full].fill();
+    (300..450).for_each(&mut set);
+    small.delete(150..450);
+    wait::until("the follower's return", 4 * wait::READY, || {
+        let shard = cluster::status(small.cluster.address(full))?["shards"][1].clone();
+        let has_returned =
+            shard["snapshots_installed"] != 0 && shard["voters"].as_array()?.len() == 3;
+        has_returned.then_some(())
+    });
     cluster::agree(&small.cluster);
 }

@@ -138,10 +138,7 @@ fn deep_a_replica_gets_only_what_it_missed_and_damaged_files_are_repaired() {
 fn deep_full_disks_refuse_producers_and_serve_consumers() {
     let folder = Folder::new("topics-disks");
     let disk = |node: char| folder.join(&format!("disk{node}"));
-    let _mounts = match "123".chars().map(|node| Mount::new(&disk(node))).collect() {
-        Ok::<Vec<Mount>, _>(mounts) => mounts,
-        Err(why) => return println!("skipped: no small disk can be mounted: {why}"),
-    };
+    let _mounts: Vec<Mount> = "123".chars().map(|node| Mount::new(&disk(node))).collect();
     let link = |home: &Path| {
         let data = disk(home.to_string_lossy().chars().last().unwrap()).join("data");
         fs::create_dir(&data).unwrap();

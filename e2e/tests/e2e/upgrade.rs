@@ -40,11 +40,8 @@ fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
                 true => drop(cluster.binaries.remove(&node)),
                 false => drop(cluster.binaries.insert(node, old.clone())),
             }
-            // One node with the setting holds the cluster back.
-            match is_upgrade && node == 1 {
-                true => cluster.start_with_setting(node, MANUAL),
-                false => Cluster::start(&mut cluster, node),
-            }
+            // With default settings, the way back stays open for a day.
+            Cluster::start(&mut cluster, node);
             cluster::ready(&cluster);
             cluster::caught_up(&cluster);
             services.await_writes();
@@ -156,6 +153,23 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
         assert!(await_version(&cluster, node, "0.4")["upgrade"].is_null());
     }
     await_directory_format(&cluster, 3);
+}
+
+#[test]
+fn a_new_cluster_is_finalized_at_once_and_one_of_the_previous_version_is_not() {
+    await_version(&Servers::formatted(1).started(), 0, "0.4");
+
+    let mut cluster = Servers::formatted(1);
+    cluster.start_with_setting(0, MANUAL);
+    cluster::ready(&cluster);
+    await_directory_format(&cluster, 2);
+    stop(&mut cluster, 0);
+    let cluster = cluster.started();
+    // A node looks at its record four times a second.
+    wait::until("some looks", wait::READY, || {
+        cluster::status(cluster.address(0)).filter(|it| it["uptime_ms"].as_u64() > Some(2_000))
+    });
+    assert!(cluster.tell(0, &["status"]).contains("nodes can go back to 0.3"));
 }
 
 fn previous_release() -> PathBuf {

@@ -7,7 +7,7 @@ use crate::record;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use storage::tables::{LsmOptions, LsmTables, Tables, TablesError};
+use storage::tables::{LsmTables, Tables, TablesError, TablesOptions};
 
 /// Which seeds have them: those that leave this when divided by a hundred.
 const TURN: u64 = 7;
@@ -38,14 +38,12 @@ impl Drop for Directory {
 }
 
 /// Small files and caches, as memtables are small too; no reserve, since no disk is full here.
-fn options() -> LsmOptions {
-    LsmOptions {
+fn options() -> TablesOptions {
+    TablesOptions {
         cache_bytes: 64 << 10,
-        table_bytes: 16 << 10,
-        fresh_runs: 4,
-        rewrite_bytes_max: 1 << 20,
+        file_bytes_max: 256 << 10,
         reserve_bytes: 0,
-        compresses: false,
+        ..TablesOptions::default()
     }
 }
 
@@ -108,34 +106,9 @@ mod tests {
                 _ => self.0.ingest(&mut std::iter::empty()),
             }
         }
-        fn get(
-            &self,
-            keys: &[base::Key],
-            generation: u64,
-        ) -> Result<Vec<Option<base::Bytes>>, TablesError> {
-            self.0.get(keys, generation)
-        }
-        fn scan(
-            &self,
-            range: &base::KeyRange,
-            direction: storage::tables::Direction,
-            generation: u64,
-            visit: storage::tables::Visitor<'_>,
-        ) -> Result<(), TablesError> {
-            self.0.scan(range, direction, generation, visit)
-        }
-        fn compact(
-            &self,
-            oldest: u64,
-            dead: &std::collections::BTreeSet<u64>,
-        ) -> Result<storage::tables::Compacted, TablesError> {
-            self.0.compact(oldest, dead)
-        }
-        fn generation(&self) -> u64 {
-            self.0.generation()
-        }
-        fn stats(&self) -> storage::tables::TablesStats {
-            self.0.stats()
+
+        fn store(&self) -> &storage::tables::Store {
+            self.0.store()
         }
     }
 

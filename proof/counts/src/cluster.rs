@@ -223,7 +223,7 @@ impl Cluster {
             Effect::Peers(_)
             | Effect::Push(_)
             | Effect::Garbage(_)
-            | Effect::Compact { .. }
+            | Effect::Retain(_)
             | Effect::Segments(_) => {}
             Effect::Unreadable { text, .. } | Effect::Fatal(text) => panic!("{text}"),
             Effect::Stopped => panic!("a node stopped that nobody told to"),

@@ -27,13 +27,12 @@ pub const PURE: &[&str] = &[
 /// Files of pure crates that may lift a rule, each for its reason.
 pub const EXEMPT: &[(&str, &str)] = &[
     ("crates/storage/src/disk/real.rs", "the one Disk that is made of files"),
-    ("crates/storage/src/tables/lsm.rs", "lsm-tree opens its own files in a folder"),
-    ("crates/storage/src/tables/reclaim.rs", "it tells lsm-tree how to merge those files"),
-    ("crates/storage/src/tables/manifest.rs", "it reads and writes the list of those files"),
-    ("crates/storage/src/tables/fold.rs", "it merges some of those files itself"),
+    ("crates/storage/src/tables/lsm/mod.rs", "it keeps the tables in a folder"),
+    ("crates/storage/src/tables/lsm/table.rs", "lsm-tree opens its own files there"),
+    ("crates/storage/src/tables/lsm/current.rs", "it reads and writes the list of those files"),
+    ("crates/storage/src/tables/lsm/reserve.rs", "the reserve is a file beside those"),
     ("crates/storage/src/tables/full.rs", "a test of them on a file system that is full"),
-    ("crates/storage/src/tables/reserve.rs", "the reserve is a file beside those"),
-    ("crates/storage/src/tables/writeback.rs", "it syncs those files while they are written"),
+    ("crates/storage/src/tables/planner/terabyte.rs", "a test that times the planner"),
     (
         "crates/storage/src/directory.rs",
         "the lock that keeps a second process out is a real file's",

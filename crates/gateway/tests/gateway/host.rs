@@ -348,6 +348,7 @@ impl Host {
     fn status(&self) -> Status {
         let node = |id| NodeStatus {
             disk_full: false,
+            is_damaged: false,
             is_outdated: false,
             node: NodeId(id),
             incarnation: Incarnation(0xabc0 + id),
@@ -403,6 +404,7 @@ impl Host {
             memory_bytes: 1024,
             unflushed_bytes: 512,
             memtables_full: false,
+            disk: Default::default(),
             ids: IdCounts::default(),
         }
     }

@@ -121,7 +121,7 @@ impl View<'_> {
                 node,
                 capacity: load.map_or(mean_disk, |it| it.usage.disk_bytes),
                 lead_share: if is_full { 1 } else { load.map_or(FULL_SHARE, |it| it.lead_share) },
-                is_strained: can_spare && is_strained(node),
+                is_strained: is_full || can_spare && is_strained(node),
                 zone: self.map.zone_of(node).to_owned(),
                 takes: known && silent.is_none() && !draining,
                 leaving: draining || silent.is_some_and(|since| since + patience <= now),
@@ -176,6 +176,11 @@ impl View<'_> {
             && let Some(wanted) = self.map.replicas_wanted(span)
             && span.copies.len() <= wanted.into()
             && !self.map.draining.contains(from)
+        {
+            return false;
+        }
+        if let Move::Copy { to: Some(to), .. } = step
+            && self.store.disk_space.is_full(self.core, *to)
         {
             return false;
         }

@@ -5,7 +5,7 @@ use crate::core::shard_ids::{META, is_dynamic, is_local};
 use crate::tasks::Context;
 use base::{Incarnation, Membership, NodeId, ReplicaId, ShardId};
 use protocols::raft::Change;
-use state::meta::{ClusterMap, NodeRecord, SpanRecord};
+use state::meta::{ClusterMap, NodeRecord, SpanRecord, succeeds};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -42,10 +42,11 @@ pub(crate) fn forget_gone_replicas(cx: &mut Context, round: &BTreeSet<ShardId>) 
         }
         let (map, Some(shard)) = (&cx.cluster.map, cx.store.replicas.get_mut(id)) else { continue };
         let span = map.spans.get(id);
+        let members = shard.member.raft.membership().all();
         shard.member.raft.forget(|replica, node| match span {
             // It drops itself, whether it knows that it was removed or not.
             Some(span) => span.home_of(replica).is_none(),
-            None => map.is_gone(replica, node),
+            None => map.is_gone(replica, node) || members.keys().any(|it| succeeds(*it, replica)),
         });
     }
 }

@@ -5,11 +5,13 @@
 //! | `registration` | the node's own record in the map, including the version that it supports |
 //! | `hosting` | which replicas this node creates and drops |
 //! | `membership`, `voters` | the changes of members that a shard's leader makes |
+//! | `full_replicas` | replicas that have no room to catch up |
 //! | `controller`, `merges` | placement and merges, planned by the leader of `meta` |
 //! | `reports` | what a leader tells other nodes about its shards |
 //! | `shutdown` | stopping in good order |
 
 mod controller;
+pub mod full_replicas;
 pub mod hosting;
 pub mod membership;
 mod merges;

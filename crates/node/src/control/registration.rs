@@ -18,7 +18,9 @@ pub(crate) fn tend(cx: &mut Context) {
     if meta.data.loading.is_some() || cx.core.stopping {
         return;
     }
-    let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core, cx.cluster.map.version()));
+    let version =
+        if agrees_to_finalize(cx) { ClusterVersion::LATEST } else { cx.cluster.map.version() };
+    let (nodes, own) = (&cx.cluster.map.nodes, own_record(cx.core, version));
     let level = ClusterVersion::PREVIOUS.level();
     // Level 0 means that a founder has yet to register.
     if meta.leads() && (1..level).contains(&cx.cluster.map.apply_level) {
@@ -47,9 +49,21 @@ pub(crate) fn tend(cx: &mut Context) {
     }
 }
 
-/// A node that holds the upgrade back agrees only to the version that the cluster has already.
+/// An upgrade is finalized when every node's record names the new version. The previous release writes
+/// its own version there, so the wait begins again after a rollback.
+fn agrees_to_finalize(cx: &Context) -> bool {
+    let (core, map) = (&*cx.core, &cx.cluster.map);
+    let has_agreed = |own: &NodeRecord| own.apply_level == ClusterVersion::LATEST.level();
+    // While the log is replayed, an old cluster has no level yet either.
+    let is_new_cluster = map.apply_level == 0 && cx.store.replicas[&META].is_caught_up();
+    core.options.finalize_after.is_some_and(|wait| {
+        core.boot.started + wait <= core.now.mono
+            || is_new_cluster
+            || map.nodes.get(&core.me).is_some_and(has_agreed)
+    })
+}
+
 fn own_record(core: &Core, version: ClusterVersion) -> NodeRecord {
-    let version = if core.options.holds_upgrade { version } else { ClusterVersion::LATEST };
     NodeRecord {
         node: core.me,
         incarnation: core.identity.incarnation,

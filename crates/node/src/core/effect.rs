@@ -91,6 +91,10 @@ pub enum Input {
     },
     /// How much room the disk has now.
     Room(Room),
+    /// How far the merges of the tables lag behind, from 0 to 100.
+    Debt(u8),
+    /// The state of the tables; told when it has changed.
+    Tables(std::sync::Arc<storage::tables::upkeep::Report>),
     /// How much of its machine the node uses; told every few seconds.
     Usage(protocols::placement::load::Usage),
     /// An answer of the tables.
@@ -147,14 +151,8 @@ pub enum Effect {
     /// Write a frozen memtable out as a table; on a helper thread. Answered by
     /// [`Input::Flushed`].
     Flush(storage::engine::FlushJob),
-    /// Compact tables when there is something to compact; on a helper thread, no answer. Rows of
-    /// dead data ids are dropped; versions older than the generation need not be kept.
-    Compact {
-        /// The oldest generation that a view still reads.
-        oldest: u64,
-        /// Data ids whose rows are garbage.
-        dead: Vec<u64>,
-    },
+    /// What the node still reads of the tables; all else may be merged away. There is no answer.
+    Retain(storage::tables::Retention),
     /// Memtables that nobody needs any more: to be dropped on a helper thread, since that takes a
     /// while.
     Garbage(Vec<std::sync::Arc<storage::engine::FrozenMemtable>>),

@@ -29,6 +29,7 @@ mod roster;
 pub mod segment_files;
 pub mod shard_ids;
 pub mod subscribers;
+pub mod throttle;
 mod traces;
 mod tree_action;
 pub mod work;
@@ -40,8 +41,8 @@ use api::trace::{Context, Step};
 use api::{Answer, Reply, Request, channel};
 use base::codec::Writer;
 use base::{
-    Bytes, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random, Refusal, ReplicaId,
-    ShardId, Stamp, Time,
+    Bytes, ClusterVersion, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random,
+    Refusal, ReplicaId, ShardId, Stamp, Time,
 };
 use client_cache::Cached;
 use descriptor::DataIds;
@@ -61,9 +62,11 @@ use state::keyspace::events::Events;
 use state::kv::CollectionCache;
 use state::meta::ClusterMap;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use storage::directory::Identity;
 use storage::engine::{Engine, FetchId as RowFetch, ViewId};
+use storage::tables::upkeep::Report;
 use traces::Traces;
 use work::Work;
 
@@ -161,6 +164,11 @@ pub(crate) struct Core {
     pub fetches: BTreeMap<FetchId, FetchPurpose>,
     pub fetch_next: u64,
     pub room: Room,
+    /// What the tables have last reported.
+    pub tables: Arc<Report>,
+    pub throttle: throttle::Throttle,
+    /// The cluster's version, which says what may be sent and stored.
+    pub version: ClusterVersion,
     /// Bytes of large answers to this turn's reads.
     pub answered_bytes: usize,
     /// What is applied here of the keys when answers go out.
@@ -226,6 +234,9 @@ impl Core {
             fetches: BTreeMap::new(),
             fetch_next: 0,
             room: Room::Ample,
+            tables: Arc::new(Report { spare_bytes: u64::MAX, ..Report::default() }),
+            throttle: Default::default(),
+            version: ClusterVersion::PREVIOUS,
             work: Work::default(),
             traces: Traces::new(boot.boot),
             expired_keys: 0,

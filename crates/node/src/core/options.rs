@@ -53,7 +53,8 @@ pub struct Options {
     /// Default 250 ms.
     pub sweep_ns: u64,
     /// A node that was not heard of for so long gives its votes to copies that are ready for them, in ns.
-    /// Default 10 s: longer than a restart, and no data has to move for it.
+    /// Default 10 s: longer than a restart, and no data has to move for it. A replica that has had no
+    /// room to catch up for so long asks to be replaced.
     pub lost_ns: u64,
     /// A memtable is frozen early when a shard's log since the last flush holds so many bytes.
     /// Default 32 MiB: a replica that starts again has no more than that to apply before it serves,
@@ -61,9 +62,12 @@ pub struct Options {
     /// tables than log.
     pub flush_log_bytes: u64,
     /// Bytes of memtables that are in no table yet, from which on this node takes nothing more:
-    /// its clients' writes are refused as busy, its leaders' entries dropped until there is room.
+    /// its clients' writes wait, and its leaders' entries are dropped until there is room.
     /// Default 128 MiB, four memtables: a disk that stays so far behind will not catch up by itself.
     pub memtables_bytes_max: usize,
+    /// The rate of writes while a disk is halfway behind; it is nine times as high at a tenth, and a ninth
+    /// at nine tenths. Default 32 MiB a second, so that the usual disks settle near the middle.
+    pub paced_bytes_per_second: u64,
     /// Snapshot chunks in flight. Default 4 of 256 KiB: fills a link without filling memory.
     pub snapshot_chunks: usize,
     /// Bytes of log that all shards together keep for followers that get a snapshot or catch up after
@@ -76,9 +80,9 @@ pub struct Options {
     /// Small neighboring shards are merged when both have had few requests for so long. Default one
     /// hour, so that shards which were split ahead of a load are still there when it comes.
     pub merge_after: Option<Duration>,
-    /// Whether this node keeps the cluster at the previous release's version until an operator
-    /// finalizes the upgrade. Default no.
-    pub holds_upgrade: bool,
+    /// How long after its start this node agrees to finalize an upgrade; `None` leaves that to an
+    /// operator. Default: at once. A server waits a day if it comes from the previous release.
+    pub finalize_after: Option<Duration>,
     /// The index gets its second level when the buckets have more shards than this. Default 1,024,
     /// whose entries take each node less than a MiB and need no lookups.
     pub root_ranges_max: usize,
@@ -123,11 +127,12 @@ impl Default for Options {
             lost_ns: 10_000 * MILLISECOND,
             flush_log_bytes: 32 << 20,
             memtables_bytes_max: 128 << 20,
+            paced_bytes_per_second: 32 << 20,
             snapshot_chunks: 4,
             catch_up_bytes_max: 256 << 20,
             move_bytes_per_second: 32 << 20,
             merge_after: Some(Duration::from_secs(3_600)),
-            holds_upgrade: false,
+            finalize_after: Some(Duration::ZERO),
             root_ranges_max: 1_024,
             meta_split_bytes: 64 << 20,
             cached_ranges_max: 16_384,

@@ -9,6 +9,7 @@
 //! | `map` | the cluster map changes |
 //! | `periodic` | timers and housekeeping |
 //! | `skew` | shard time has run ahead of the clocks |
+//! | `view_users` | which connections read a backup's snapshot |
 //! | `status` | how the node is |
 
 mod answers;
@@ -20,6 +21,7 @@ mod periodic;
 mod requests;
 mod skew;
 mod status;
+mod view_users;
 
 use crate::cluster::{Cluster, View};
 use crate::control::{Control, reports};
@@ -56,6 +58,7 @@ pub struct Node {
     reasons: Reasons,
     timers: Timers,
     skew: Option<skew::Skew>,
+    view_users: view_users::ViewUsers,
 }
 
 impl Node {
@@ -80,6 +83,7 @@ impl Node {
             reasons: Reasons::default(),
             timers: Timers::new(now.mono),
             skew: None,
+            view_users: Default::default(),
         };
         node.tell_peers();
         Ok(node)
@@ -135,6 +139,8 @@ impl Node {
                 self.store.disk_space.changed(core, room);
                 self.store.review_disks(core, &self.cluster.map);
             }
+            Input::Debt(debt) => core.throttle.debt = debt,
+            Input::Tables(report) => core.tables = report,
             Input::Usage(usage) => self.with_control(|_, cx| reports::report_usage(cx, usage)),
             Input::Fetched(id, fetched) => self.store.fetched(core, id, fetched),
             Input::Flushed { id, generation } => self.store.flushed(core, id, generation),
@@ -172,6 +178,7 @@ impl Node {
         }
         self.with_control(|control, cx| control.shutdown.finish_if_ready(cx));
         self.store.end_turn(&mut self.core);
+        self.core.tell_disk_state();
         self.core.send_raft_frames();
         self.core.outbox.go_on(&mut self.core.effects);
         effects.append(&mut self.core.effects);

@@ -1,7 +1,7 @@
 //! Messages from other nodes, which nodes may send them, and links that come and go.
 
 use super::Node;
-use crate::control::{hosting, reports};
+use crate::control::{full_replicas, hosting, reports};
 use crate::core::peer::{Message, Piece};
 use crate::core::receipts::Attempt;
 use crate::core::shard_ids::META;
@@ -108,6 +108,14 @@ impl Node {
                 self.store.disk_space.set_peer(from, full);
                 self.store.review_disks(&mut self.core, &self.cluster.map);
             }
+            Message::Disk(state) => self.core.throttle.set_peer(from, state),
+            Message::NoRoom { shard, replica } => {
+                self.with_control(|_, cx| full_replicas::remove(cx, from, shard, replica));
+            }
+            Message::Successor(replica) => {
+                self.with_control(|_, cx| full_replicas::host_successor(cx, replica));
+            }
+            Message::ViewAbandoned(name) => self.store.scans.abandon_view(&self.core, name),
             Message::Directory { index, map } => self.learn_map(index, *map),
             Message::Sessions(sessions) => {
                 self.with_tasks(|tasks, cx| tasks.tree.hear_sessions(cx, &sessions))
@@ -197,6 +205,7 @@ impl Node {
         }
         self.router.parked.stir();
         self.store.link_up(&mut self.core, node);
+        self.core.repeat_disk_state(node);
         self.tell_map(node);
         self.with_tasks(|tasks, cx| {
             tasks.pubsub.tell_events(cx, node);
@@ -211,6 +220,7 @@ impl Node {
         self.core.roster.link_down(node);
         self.core.outbox.forget(node);
         self.store.disk_space.set_peer(node, false);
+        self.core.throttle.peers.remove(&node);
         self.with_tasks(|tasks, cx| tasks.pubsub.link_down(cx, node));
         self.fragments.link_down(node);
         let is_theirs = |origin| matches!(origin, Origin::Peer(from, ..) if from == node);

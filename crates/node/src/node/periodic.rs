@@ -2,7 +2,7 @@
 
 use super::Node;
 use super::skew::Skew;
-use crate::control::{membership, registration, reports};
+use crate::control::{full_replicas, membership, registration, reports};
 use crate::core::Origin;
 use crate::core::shard_ids::KV;
 use crate::router::Router;
@@ -116,6 +116,7 @@ impl Node {
         let cx = &mut cx;
         membership::place_replicas(cx, &round);
         membership::forget_gone_replicas(cx, &round);
+        full_replicas::name_successors(cx);
         tasks.recovery.tend(cx);
         control.reports.tend(cx, |cx| {
             tasks.split_points.forget_dropped(&cx.store.replicas);

@@ -54,6 +54,7 @@ impl Node {
                     self.with_router(|router, cx| router.cancel(cx, conn, None));
                 }
                 self.router.clients.close(conn);
+                self.abandon_views(conn);
                 self.core.traces.forget(|it| matches!(it, Origin::Client(of, _) if of == conn));
                 self.with_tasks(|tasks, cx| {
                     tasks.pubsub.close(cx.core, conn);
@@ -123,6 +124,7 @@ impl Node {
         }
         let Request { conn, seq, .. } = request;
         let origin = Origin::Client(conn, seq);
+        self.view_users.note(conn, &request.call);
         match request.call {
             Call::Ids { ref name, count } => {
                 let name = name.clone();

@@ -4,7 +4,7 @@ use super::Node;
 use crate::core::shard_ids::{FOUNDING, local_shard};
 use crate::replica::disk_space::RoomCounts;
 use crate::replica::{Observed, Replica, status};
-use api::{NodeStatus, Status};
+use api::{DiskStatus, NodeStatus, Status};
 use base::{NodeId, Time};
 use state::meta::ClusterMap;
 
@@ -49,7 +49,23 @@ impl Node {
                 + self.store.history_bytes()) as u64,
             unflushed_bytes: self.core.engine.unflushed_bytes() as u64,
             memtables_full: self.core.memtables_full(),
+            disk: self.disk_status(),
             ids: self.tasks.ids.counts,
+        }
+    }
+
+    fn disk_status(&self) -> DiskStatus {
+        let tables = self.core.tables.stats;
+        DiskStatus {
+            pressure: self.core.pressure(),
+            paced_writes: self.core.throttle.paced,
+            tables_bytes: tables.disk_bytes,
+            garbage_bytes: tables.garbage_bytes,
+            runs: tables.runs as u64,
+            flushed_bytes: tables.flushed_bytes,
+            merged_bytes: tables.merged_bytes,
+            split_bytes: self.tasks.splits.copied_bytes,
+            damage: self.core.tables.damage.clone(),
         }
     }
 
@@ -124,6 +140,9 @@ impl Node {
         for status in &mut nodes {
             status.live = self.is_live(status.node, now);
             status.disk_full = self.store.disk_space.is_full(&self.core, status.node);
+            let disk = self.core.throttle.peers.get(&status.node);
+            status.is_damaged = disk.is_some_and(|disk| disk.is_damaged)
+                || status.node == self.core.me && self.core.tables.damage.is_some();
             status.is_outdated = self.core.roster.is_outdated(status.node);
             status.clock_offset_ms = self.clock_offset_ms(status.node, now);
         }

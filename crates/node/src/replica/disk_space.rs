@@ -10,8 +10,7 @@
 //! While a quorum has room, the leader goes on accepting writes that take space. A full follower gives
 //! them half of its headroom, since even equal disks never fill at the same moment. More would use up
 //! its reserve, and it could then never free anything. So it takes only a few more, and falls behind.
-//! Its leader drops the entries that it refuses, and offers snapshots instead. One fits as soon as
-//! most of the shard's rows are deleted, and frees the old rows.
+//! After a while it asks to be [replaced](crate::control::full_replicas), which frees its space.
 //! Its node is reported as full until it has caught up, since no quorum can count on it before.
 //!
 //! A leader whose own disk stays full hands its shards to a node that has room, if a quorum does.
@@ -21,11 +20,12 @@
 //! memtables hold other writes up: what refuses those is a disk that is too slow, and it has nothing
 //! to do now. How many deletes wait in memory is bounded by what is left of the log.
 
+use super::member::Refusals;
 use super::{Replica, Replicas};
 use crate::core::Core;
 use crate::core::effect::Room;
 use crate::core::peer::Message;
-use base::{Index, Mono, NodeId, ReplicaId, ShardId};
+use base::{ClusterVersion, Mono, NodeId, ReplicaId, ShardId};
 use protocols::raft;
 use state::ShardKind;
 use state::keyspace::sharded::is_system;
@@ -37,10 +37,10 @@ use std::time::Duration;
 /// How long a leader's disk is full before it gives its leaderships away: a merge of tables may be
 /// about to make room. The services' shards go at once, since their essential writes do not stop.
 const FULL_PATIENCE: Duration = Duration::from_secs(2);
+/// A disk that is full again within this time has used up that patience.
+const RELAPSE: Duration = Duration::from_secs(10);
 /// How often a full disk's memtable becomes a table.
 const FULL_FLUSH: Duration = Duration::from_secs(1);
-/// A full follower that takes no entries from one such check to the next is offered a snapshot.
-const STUCK_CHECK: Duration = Duration::from_secs(5);
 /// A full disk takes this share of a memtable in entries that a quorum with room could do without.
 const SPARE_SHARE: usize = 4;
 
@@ -49,6 +49,8 @@ const SPARE_SHARE: usize = 4;
 pub(crate) struct DiskSpace {
     /// Since when this node's own disk has been full.
     full_since: Option<Mono>,
+    /// The same for the last time that it was, and when that ended.
+    was_full: Option<(Mono, Mono)>,
     /// What the peers were told: the disk is full, or a replica is still behind because it was.
     pub is_reported_full: bool,
     /// When to flush its memtable next.
@@ -61,9 +63,6 @@ pub(crate) struct DiskSpace {
     pub transfers: u64,
     /// The bytes that this disk has taken since it is full, while the other replicas had room.
     spared_bytes: usize,
-    /// The followers on full disks that were behind at the last check, with the ends of their logs.
-    behind: BTreeSet<(ShardId, ReplicaId, Index)>,
-    check_at: Mono,
 }
 
 /// What was done here for want of room, for those who watch.
@@ -81,8 +80,11 @@ impl DiskSpace {
         let was_full = core.disk_full();
         core.room = room;
         if core.disk_full() != was_full {
-            self.full_since = core.disk_full().then_some(core.now.mono);
-            (self.flush_at, self.spared_bytes) = (core.now.mono, 0);
+            let now = core.now.mono;
+            let earlier = self.was_full.filter(|(_, until)| now < *until + RELAPSE);
+            self.was_full = self.full_since.map(|since| (since, now));
+            self.full_since = core.disk_full().then(|| earlier.map_or(now, |(since, _)| since));
+            (self.flush_at, self.spared_bytes) = (now, 0);
         }
     }
 
@@ -130,44 +132,15 @@ impl DiskSpace {
         }
         // What the others have committed without it still takes space, even if they are full now.
         let member = &replica.member;
-        let is_left_behind = member.is_stuck(core)
+        let is_left_behind = member.is_stuck()
             && member.leader_commit > member.raft.last_index()
             && is_quorum(replica, is_other);
         !others_have_room && !is_left_behind
     }
 
-    /// Drops the first entry that each stuck follower lacks, so that Raft asks for a snapshot.
-    /// Returns whether one of those entries has to be flushed first.
-    pub fn drop_refused_entries(&mut self, core: &mut Core, replicas: &mut Replicas) -> bool {
-        if self.full.is_empty() || core.now.mono < self.check_at {
-            return false;
-        }
-        self.check_at = core.now.mono + STUCK_CHECK;
-        let before = std::mem::take(&mut self.behind);
-        for replica in replicas.values().filter(|replica| replica.leads()) {
-            let progress = replica.member.raft.status().progress.into_iter();
-            let behind = progress.filter(|(_, it)| {
-                self.full.contains(&it.node) && it.matched < replica.member.committed
-            });
-            self.behind.extend(behind.map(|(follower, it)| (replica.id, follower, it.matched)));
-        }
-        let mut needs_flush = false;
-        for (id, _, matched) in self.behind.intersection(&before) {
-            let replica = replicas.get_mut(id).expect("just listed");
-            if replica.flushed > *matched {
-                replica.drive(core, |raft, _, effects| {
-                    raft.compact_within(matched.next(), 0, effects)
-                });
-            } else {
-                needs_flush = true;
-            }
-        }
-        needs_flush
-    }
-
     /// Draws the consequences of a change in the disks, the map or the replicas.
     pub fn review(&mut self, core: &mut Core, map: &ClusterMap, replicas: &mut Replicas) {
-        let is_full = core.disk_full() || self.is_reported_full && is_catching_up(replicas);
+        let is_full = is_catching_up(replicas) || core.disk_full();
         if std::mem::replace(&mut self.is_reported_full, is_full) != is_full {
             core.broadcast(&Message::DiskFull(is_full));
         }
@@ -225,12 +198,30 @@ impl DiskSpace {
     }
 }
 
+/// A follower has refused entries or a snapshot for lack of room. If that has gone on for long, it asks
+/// its leader to remove it. The map and the tree are small, and every node needs them.
+pub(super) fn note_refusal(core: &mut Core, replica: &mut Replica, leader: NodeId) {
+    let (now, descriptor) = (core.now.mono, &replica.data.descriptor);
+    let patience = Duration::from_nanos(core.options.lost_ns);
+    let last = replica.member.raft.last_index();
+    let refusals = replica.member.refusals.take().filter(|refusals| refusals.last == last);
+    let mut refusals = refusals.unwrap_or(Refusals { last, ask_at: now + patience });
+    let may_go = !matches!(descriptor.kind, ShardKind::Meta | ShardKind::Tree)
+        && !descriptor.spaces.is_empty()
+        && core.version >= ClusterVersion::V0_4;
+    if may_go && refusals.ask_at <= now {
+        refusals.ask_at = now + patience / 4;
+        core.send(leader, &Message::NoRoom { shard: replica.id, replica: descriptor.replica });
+    }
+    replica.member.refusals = Some(refusals);
+}
+
 /// Whether a replica still lacks what it refused on a full disk. The others forget their refusals.
 fn is_catching_up(replicas: &mut Replicas) -> bool {
     let mut is_behind = false;
-    for replica in replicas.values_quietly().filter(|it| it.member.refused_at.is_some()) {
+    for replica in replicas.values_quietly().filter(|it| it.member.refusals.is_some()) {
         if replica.is_caught_up() {
-            replica.member.refused_at = None;
+            replica.member.refusals = None;
         } else {
             is_behind = true;
         }

@@ -19,6 +19,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use storage::engine::FlushJob;
 use storage::segments::Job;
+use storage::tables::Retention;
 
 /// How many bytes of their Raft logs all `log` shards together keep for slow followers. A follower
 /// that needs more gets a snapshot, which carries only the batches that it lacks.
@@ -29,8 +30,9 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(5);
 
 /// Deletions wait at most this long for a flush, without which no compaction can free their rows.
 const DELETION_DELAY: Duration = Duration::from_secs(30);
-/// That holds if they are at least so many, and a quarter of the memtable's rows.
+/// That holds if they are at least so many. Fewer may have deleted large values too, and wait longer.
 const DELETIONS_MIN: usize = 64;
+const FEW_DELETIONS_DELAY: Duration = Duration::from_secs(600);
 
 /// Without flushes, a log that is kept for a follower is looked at again after this time.
 const CATCH_UP_CHECK: Duration = Duration::from_secs(1);
@@ -59,8 +61,8 @@ pub(crate) struct Flush {
     pub dropped: BTreeSet<ShardId>,
     /// Data ids that nothing in the tables refers to, as of the last flush.
     dead: BTreeSet<u64>,
-    /// The oldest generation that the tables were last told to keep.
-    kept: u64,
+    /// What the tables were last told to keep, and whether a scan kept some dead ids out of that.
+    told: (Retention, bool),
 }
 
 #[derive(Debug)]
@@ -105,14 +107,17 @@ impl Flush {
 
     /// Lets compactions get at what was deleted, also on a node that no longer writes.
     pub fn free_deleted(&mut self, core: &mut Core, scans: &Scans) {
-        if self.frozen.is_empty() && self.frozen_at + DELETION_DELAY <= core.now.mono {
-            let stats = core.engine.stats();
-            self.forced |= stats.active_deletions >= DELETIONS_MIN.max(stats.active_rows / 4)
-                || *core.ids.dead() != self.dead;
+        let has_waited = |delay| self.frozen.is_empty() && self.frozen_at + delay <= core.now.mono;
+        if has_waited(DELETION_DELAY) {
+            let enough = if has_waited(FEW_DELETIONS_DELAY) { 1 } else { DELETIONS_MIN };
+            self.forced |=
+                core.engine.stats().active_deletions >= enough || *core.ids.dead() != self.dead;
         }
-        // A reader may have kept the last compaction from giving up its old files.
-        if self.kept < core.engine.oldest_generation() {
-            self.merge_unused(core, scans);
+        // A dropped replica may be all that a full disk can free.
+        self.forced |= core.disk_full() && self.frozen.is_empty() && *core.ids.dead() != self.dead;
+        // Readers may have ended or gone on.
+        if !self.told.0.older.is_empty() || self.told.1 {
+            self.tell_retention(core, scans);
         }
     }
 
@@ -195,7 +200,7 @@ impl Flush {
         installs_durable(core, shards, flushed.installing);
         self.unused.retain(|id| !flushed.dead.contains(id));
         self.dead = flushed.dead;
-        self.merge_unused(core, scans);
+        self.tell_retention(core, scans);
         self.hand_out(core);
     }
 
@@ -230,15 +235,18 @@ impl Flush {
         }
     }
 
-    /// Has tables merged, without the rows that nothing on the disk refers to, and no scan: one that
-    /// began before its rows died reads them to the end.
-    pub fn merge_unused(&mut self, core: &mut Core, scans: &Scans) {
-        let oldest = core.engine.oldest_generation();
-        self.kept = oldest;
+    /// Tells the tables what is still read, if that has changed. A data id is dead for them once nothing
+    /// on the disk refers to it, and no scan: one that began before its rows died reads them to the end.
+    pub fn tell_retention(&mut self, core: &mut Core, scans: &Scans) {
         let read = scans.data_ids();
-        let dead = self.dead.union(&self.unused);
-        let dead = dead.copied().filter(|id| !read.contains(id)).collect();
-        core.effects.push(Effect::Compact { oldest, dead });
+        let (spared, dead): (BTreeSet<u64>, _) =
+            self.dead.union(&self.unused).partition(|id| read.contains(id));
+        let retention =
+            Retention { from: core.engine.generation(), older: scans.older_readers(core), dead };
+        if retention != self.told.0 {
+            core.effects.push(Effect::Retain(retention.clone()));
+        }
+        self.told = (retention, !spared.is_empty());
     }
 }
 

@@ -13,13 +13,14 @@ use super::read::{Log, Reader};
 use super::scan::Scans;
 use super::waiters::{Inbox, Waiter, Walk};
 use super::write::Writer;
+use super::write::paced::Pacing;
 use crate::core::descriptor::Descriptor;
 use crate::core::options::Options;
 use crate::core::shard_ids::is_dynamic;
 use crate::core::{Core, Followup, Origin, TreeAction};
 use crate::machine::kv::key_samples::KeySamples;
 use crate::machine::tree::Host;
-use crate::machine::{self, Driver};
+use crate::machine::{self, Driver, Proposal};
 use api::failover::Inquiry;
 use api::watch::Watch;
 use api::{Call, Consistency};
@@ -165,9 +166,17 @@ impl Replica {
 
     // ---- requests
 
-    /// Takes a command for the log.
-    pub fn propose(&mut self, origin: Origin, command: Command) {
-        self.writer.queue.push(origin, command);
+    /// Takes a command of this node's own for the log.
+    pub fn propose(&mut self, command: Command) {
+        self.writer.queue.push(Proposal::new(Origin::Own, command));
+    }
+
+    /// Takes a caller's command for the log.
+    pub fn submit(&mut self, core: &mut Core, origin: Origin, command: Command, pacing: Pacing) {
+        let (queue, proposal) = (&mut self.writer.queue, Proposal::new(origin, command));
+        if let Some(proposal) = queue.paced.admit(core, &self.member, proposal, pacing) {
+            queue.push(proposal);
+        }
     }
 
     /// Takes a read or a scan.
@@ -328,6 +337,7 @@ impl Replica {
         let own = [
             self.member.raft.rests_until(core),
             self.reader.order.deadline(),
+            queue.paced.deadline(core.now.mono),
             queue.blocked.deadline(),
             self.data.history.watches_until(),
             queue.participant.locks.pause_ends_at(),

@@ -4,7 +4,7 @@ use super::timed::Timed;
 use crate::core::Core;
 use crate::core::descriptor::Descriptor;
 use crate::core::peer::Message;
-use base::{Index, NodeId, NotDone, ReplicaId, ShardId};
+use base::{Index, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use protocols::raft::{self, Raft};
 use std::collections::BTreeMap;
 
@@ -19,10 +19,18 @@ pub(crate) struct Member {
     pub(super) leader_commit: Index,
     /// The commit index when this replica first heard from a leader or became one.
     pub(super) first_commit: Option<Index>,
-    /// Where its log ended when a full disk last refused entries or a snapshot.
-    pub(super) refused_at: Option<Index>,
+    /// If it has refused entries or a snapshot for lack of room, and not caught up since.
+    pub(super) refusals: Option<Refusals>,
     /// The nodes of the replicas that have sent messages.
     spoke: BTreeMap<ReplicaId, NodeId>,
+}
+
+#[derive(Debug)]
+pub(super) struct Refusals {
+    /// Where the log has ended all the while.
+    pub last: Index,
+    /// From then on, the next refusal asks the leader to remove the replica.
+    pub ask_at: Mono,
 }
 
 impl Member {
@@ -35,7 +43,7 @@ impl Member {
             committed,
             leader_commit: Index(0),
             first_commit: None,
-            refused_at: None,
+            refusals: None,
             spoke: BTreeMap::new(),
         }
     }
@@ -45,13 +53,9 @@ impl Member {
         self.role == raft::Role::Leader
     }
 
-    pub fn note_refusal(&mut self) {
-        self.refused_at = Some(self.raft.last_index());
-    }
-
-    /// Whether a full disk keeps this replica from following its leader.
-    pub fn is_stuck(&self, core: &Core) -> bool {
-        core.disk_full() && self.refused_at == Some(self.raft.last_index())
+    /// Whether a lack of room keeps this replica from following its leader.
+    pub fn is_stuck(&self) -> bool {
+        self.refusals.as_ref().is_some_and(|refusals| refusals.last == self.raft.last_index())
     }
 
     /// A replica's node. A replica that has just joined knows no membership yet, only who spoke.

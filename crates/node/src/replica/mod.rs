@@ -62,3 +62,4 @@ pub(crate) use set::Replicas;
 pub use status::Observed;
 pub(crate) use store::Store;
 pub(crate) use waiters::{Read, Waiter, Walk};
+pub(crate) use write::paced::Pacing;

@@ -37,7 +37,7 @@ impl Store {
             };
             let kind = kind.map_err(|error| format!("log of {shard}: {error}"))?;
             // The shard left this node and came back since the last flush: those rows are another replica's.
-            let is_former = |it: &Descriptor| is_dynamic(*shard) && it.replica != *replica;
+            let is_former = |it: &Descriptor| it.replica != *replica;
             if descriptors.get(shard).is_some_and(is_former) {
                 let former = descriptors.remove(shard).expect("it was looked at");
                 former.spaces.into_values().for_each(|data| core.ids.release(data));

@@ -95,6 +95,7 @@ impl Reader {
             || !queue.ready.is_empty()
             || !queue.participant.locks.are_none()
             || !queue.deferred.is_empty()
+            || !queue.paced.is_empty()
         {
             self.wait_for_own_writes(cx, log.writer, &mut waiters);
         }
@@ -146,7 +147,8 @@ impl Reader {
         let parted = writer.uploading().iter().filter_map(|origin| origin.stream(cx.core.me));
         let streams =
             streams.chain(writer.queue.participant.locks.streams(cx.core.me)).chain(parted);
-        let streams = streams.chain(writer.queue.deferred.streams());
+        let streams =
+            streams.chain(writer.queue.deferred.streams()).chain(writer.queue.paced.streams());
         let streams: BTreeSet<(NodeId, ConnId)> = streams.collect();
         let waits = |(waiter, _): &mut (Waiter, Consistency)| {
             waiter.origin().stream(cx.core.me).is_some_and(|stream| streams.contains(&stream))

@@ -2,14 +2,14 @@
 
 use super::Waiter;
 use super::Walk;
-use super::disk_space::{DiskSpace, RoomCounts};
+use super::disk_space::{self, DiskSpace, RoomCounts};
 use super::flush::Flush;
 use super::journal::Journal;
 use super::rotation::Rotation;
 use super::scan::{Found, Postponed, Scans, Wanted};
 use super::segments::{self, Scrubber, Transfers};
 use super::snapshot::{self, ChunkMessage};
-use super::{Replica, Replicas};
+use super::{Pacing, Replica, Replicas};
 use crate::core::effect::{Effect, FetchId, Fetched};
 use crate::core::peer::{BlockMessage, Message};
 use crate::core::segment_files::Reader;
@@ -77,7 +77,7 @@ impl Store {
     /// Proposes a command whose outcome nobody waits for, if the shard has a replica here.
     pub fn propose(&mut self, id: ShardId, command: Command) {
         if let Some(replica) = self.replicas.get_mut(&id) {
-            replica.propose(Origin::Own, command);
+            replica.propose(command);
         }
     }
 
@@ -196,14 +196,14 @@ impl Store {
                 let commands = replica.data.sweeper.found(&replica.data.machine, kind, found);
                 if replica.leads() && (!commands.is_empty() || replica.data.sweeper.is_eager()) {
                     let replica = self.replicas.get_mut(&shard).expect("just seen");
-                    commands.into_iter().for_each(|command| replica.propose(Origin::Own, command));
+                    commands.into_iter().for_each(|command| replica.propose(command));
                 }
             }
             Found::CacheSlice(shard, slice) => {
                 let Some(replica) = self.replicas.get_mut(&shard) else { return false };
                 let now = replica.member.raft.shard_time(core);
                 if let Some(eviction) = replica.data.caches.found(core, *slice, now) {
-                    replica.propose(Origin::Own, Command::Kv(eviction));
+                    replica.propose(Command::Kv(eviction));
                 }
                 replica.move_hands(core, &mut self.scans, false);
             }
@@ -234,7 +234,7 @@ impl Store {
         };
         if needs_stamp && replica.leads() && core.now.mono < until {
             // As a write of the same connection, it is applied before the scan begins.
-            replica.propose(origin.beside(), Command::Stamp);
+            replica.submit(core, origin.beside(), Command::Stamp, Pacing::Never);
         }
         let walk = Walk { origin, request: Wanted::Walk(request), until };
         replica.wait(Waiter::Walk(walk), Consistency::Strong);
@@ -282,6 +282,9 @@ impl Store {
 
     /// Sends what this turn must make durable to the write-ahead log, and lets idle replicas rest.
     pub fn end_turn(&mut self, core: &mut Core) {
+        if std::mem::take(&mut self.scans.has_given_up) {
+            self.flush.tell_retention(core, &self.scans);
+        }
         let garbage = core.engine.take_garbage();
         if !garbage.is_empty() {
             core.effects.push(Effect::Garbage(garbage));
@@ -322,7 +325,6 @@ impl Store {
     /// Looks after a full disk, and after the expired keys and batches of the shards in `round`.
     pub fn tend_disk(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
         self.flush.forced |= self.disk_space.wants_flush(core, &self.replicas);
-        self.flush.forced |= self.disk_space.drop_refused_entries(core, &mut self.replicas);
         for id in round {
             if let Some(replica) = self.replicas.get_quietly(id) {
                 replica.sweep(core, &mut self.scans, true);
@@ -423,7 +425,7 @@ impl Store {
         if self.disk_space.admits(core, replica, &message) {
             step_raft(core, replica, raft::Input::Message { from, message });
         } else if core.needs_reserve() {
-            replica.member.note_refusal();
+            disk_space::note_refusal(core, replica, node);
         }
     }
 

@@ -92,7 +92,7 @@ impl Levels {
                 && replica.data.descriptor.applied.stamp == Stamp(0)
                 && replica.member.leader.is_some()
         };
-        let is_stuck = |it: &Replica| it.member.leader.is_some() && it.member.is_stuck(cx.core);
+        let is_stuck = |it: &Replica| it.member.leader.is_some() && it.member.is_stuck();
         let is_usable = |replica: &&Replica| !is_empty(replica) && !is_stuck(replica);
         let Some(shard) = cx.store.replicas.get(&id).filter(is_usable) else {
             if id == KV {

@@ -8,16 +8,20 @@ use crate::core::{BUSY, Origin, TRY_AGAIN};
 use crate::machine::log::LogQuery;
 use crate::replica::disk_space::is_of_archivers;
 use crate::replica::scan::{Postponed, Wanted};
-use crate::replica::{Read, Waiter, Walk};
+use crate::replica::{Pacing, Read, Waiter, Walk};
 use api::leaderless::Ask;
 use api::trace::Step;
 use api::{Call, Consistency, Reply, log, tree};
 use base::{Failure, Mono, NodeId, NotDone, ShardId};
 use partition::Query;
+use state::ShardKind;
 use state::kv;
 use state::kv::scan::{SnapshotStep, Walk as Sought, WalkRequest};
 use state::machine::Command;
 use std::time::Duration;
+
+/// An essential write that costs no more than a few small keys is never delayed.
+const LEASE_COST_MAX: usize = 2;
 
 /// Executes a request that another node has forwarded to the leader of `term`.
 pub(crate) fn forwarded(
@@ -58,9 +62,10 @@ pub(crate) fn execute(
     until: Mono,
     call: Call,
 ) {
-    if let Some(why) = overload(cx, id, until, &call) {
-        return cx.core.reply(origin, Err(why));
-    }
+    let pacing = match admit(cx, id, until, &call) {
+        Ok(pacing) => pacing,
+        Err(why) => return cx.core.reply(origin, Err(why)),
+    };
     if matches!(call, Call::NodeReplace { .. }) && cx.cluster.map.nodes.is_empty() {
         // An operator may be faster than the first map, without which no node is known.
         cx.store.propose(META, Command::Meta(Box::new(first_map(&cx.core.identity))));
@@ -95,13 +100,14 @@ pub(crate) fn execute(
     if !replica.data.caches.is_empty() {
         replica.touch(cx.core, &call);
     }
+    let mut propose = |command| replica.submit(cx.core, origin, command, pacing);
     match call {
-        Call::Kv(batch) if batch.writes() => replica.propose(origin, Command::Kv(batch)),
+        Call::Kv(batch) if batch.writes() => propose(Command::Kv(batch)),
         Call::Kv(batch) if batch.is_large() => {
             if consistency == Consistency::Strong {
                 // It reads as of a stamp, by which all has ended that has by now. That is a write of
                 // the same connection, so it comes first; its answer is for nobody.
-                replica.propose(origin.beside(), Command::Stamp);
+                replica.submit(cx.core, origin.beside(), Command::Stamp, Pacing::Never);
             }
             let request = Wanted::Read(batch);
             replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
@@ -131,42 +137,40 @@ pub(crate) fn execute(
             replica.wait(Waiter::Walk(Walk { origin, request, until }), consistency);
         }
         Call::Once { session, number, batch } => {
-            replica.propose(origin, Command::Once { session, number, batch });
+            propose(Command::Once { session, number, batch });
         }
         Call::SessionOpen { ttl_ms } => {
-            replica.propose(origin, Command::SessionOpen { ttl_ms });
+            propose(Command::SessionOpen { ttl_ms });
         }
         Call::SessionClose { session } => {
-            replica.propose(origin, Command::SessionClose { session });
+            propose(Command::SessionClose { session });
         }
-        Call::Id(command) => replica.propose(origin, Command::Id(command)),
-        Call::HashMark => replica.propose(origin, Command::HashMark),
-        Call::Mark { .. } => replica.propose(origin, Command::Stamp),
+        Call::Id(command) => propose(Command::Id(command)),
+        Call::HashMark => propose(Command::HashMark),
+        Call::Mark { .. } => propose(Command::Stamp),
         Call::NodeReplace { node, incarnation } => {
             let command = state::meta::Command::Replace { node, incarnation };
-            replica.propose(origin, Command::Meta(Box::new(command)));
+            propose(Command::Meta(Box::new(command)));
         }
         Call::Register(record) => {
             let command = state::meta::Command::Register(*record);
-            replica.propose(origin, Command::Meta(Box::new(command)));
+            propose(Command::Meta(Box::new(command)));
         }
-        Call::Members(command) => replica.propose(origin, Command::Meta(command)),
+        Call::Members(command) => propose(Command::Meta(command)),
         Call::Tree(call) => match *call {
-            tree::Call::Command(command) => {
-                replica.propose(origin, Command::Tree(Box::new(command)))
-            }
+            tree::Call::Command(command) => propose(Command::Tree(Box::new(command))),
             tree::Call::Sync => replica.wait(Waiter::Sync(origin), Consistency::Strong),
             _ => {
                 let why = "the tree is read where its client is connected";
                 cx.core.reply(origin, Err(Failure::Refused(base::Refusal::Invalid(why))));
             }
         },
-        Call::TwoPhase { step, .. } => replica.propose(origin, Command::TwoPhase(step)),
+        Call::TwoPhase { step, .. } => propose(Command::TwoPhase(step)),
         Call::Inquiry(inquiry) => replica.inquire(cx.core, origin, *inquiry),
         Call::Log(call) => {
             let (log, query) = match *call {
                 log::Call::Write(_, write) if id != META => {
-                    return replica.propose(origin, Command::Log(Box::new(write)));
+                    return propose(Command::Log(Box::new(write)));
                 }
                 // At `meta`, any request only asks whether its log exists.
                 log::Call::Write(log, _) => (log, Query::Bounds),
@@ -198,20 +202,32 @@ fn list(cx: &Context, ask: &Ask) -> Result<Reply, Failure> {
     Ok(Reply::Kv(kv::Outcome::Answers(vec![answer])))
 }
 
-/// Why a replica cannot take a call now: its disk or its memtables are full, or its log is slow.
-fn overload(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Option<Failure> {
+/// How a call is paced, or why a replica cannot take it: its disk is full, or its log is too slow.
+fn admit(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Result<Pacing, Failure> {
     let is_essential = call.is_essential();
     let (replica, call, now) = (&cx.store.replicas[&id], call.describe(), cx.core.now.mono);
-    let grows = || call.grows() && !is_essential && !is_of_archivers(&cx.cluster.map, id);
-    if !cx.store.disk_space.has_room(cx.core, replica) && grows() {
-        return Some(Failure::NotDone(NotDone::DiskFull));
+    if !call.fills_memtables() {
+        return Ok(Pacing::Never);
     }
-    // On a full disk, deletes pass although the memtables are full.
-    let must_wait = cx.core.memtables_full() && (grows() || !cx.core.disk_full());
+    let needs_room = || call.grows() && !is_essential && !is_of_archivers(&cx.cluster.map, id);
+    if !cx.store.disk_space.has_room(cx.core, replica) && needs_room() {
+        return Err(Failure::NotDone(NotDone::DiskFull));
+    }
     // Earlier writes have waited for half of the time that this one has, so it would be answered
     // too late. If it were taken all the same, its client's retries would keep the log overloaded.
-    let is_too_late = 2 * replica.delay_ns(now) > until.since(now);
-    ((must_wait || is_too_late) && call.fills_memtables()).then_some(BUSY)
+    if 2 * replica.delay_ns(now) > until.since(now) {
+        return Err(BUSY);
+    }
+    if cx.core.pressure_on(replica.member.raft.membership()) == 0 {
+        return Ok(Pacing::WhenFull { until });
+    }
+    // The services' leases are essential, and so are SQL's commits, which are larger.
+    let is_lease = is_essential && call.cost() <= LEASE_COST_MAX;
+    Ok(match replica.data.descriptor.kind {
+        ShardKind::Meta => Pacing::Never,
+        _ if call.grows() && !is_lease => Pacing::Always { until },
+        _ => Pacing::WhenFull { until },
+    })
 }
 
 fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {

@@ -5,7 +5,7 @@ use super::Context;
 use crate::core::Origin;
 use crate::core::shard_ids::local_shard;
 use crate::replica::scan::Wanted;
-use crate::replica::{Read, Waiter, Walk};
+use crate::replica::{Pacing, Read, Waiter, Walk};
 use api::{Call, Consistency};
 use base::{Failure, Mono, NotDone, Refusal};
 use state::Command;
@@ -37,9 +37,6 @@ pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64,
         {
             Some(NotDone::DiskFull)
         }
-        Call::LeaderlessStep(_) if cx.core.memtables_full() => {
-            Some(NotDone::Busy { retry_after_ms: 100 })
-        }
         _ => None,
     };
     if let Some(why) = refusal {
@@ -51,7 +48,11 @@ pub(crate) fn execute(cx: &mut Context, origin: Origin, until: Mono, epoch: u64,
     let shard = cx.store.replicas.get_mut(&id).expect("just seen");
     let consistency = Consistency::Strong;
     match call {
-        Call::LeaderlessStep(step) => shard.propose(origin, Command::Leaderless(step)),
+        Call::LeaderlessStep(step) => {
+            let pacing =
+                if step.grows() { Pacing::Always { until } } else { Pacing::WhenFull { until } };
+            shard.submit(cx.core, origin, Command::Leaderless(step), pacing);
+        }
         Call::Kv(batch) if !batch.writes() => {
             let read = Read { origin, batch, consistency, until, first_run: None, ticket: None };
             shard.wait(Waiter::Read(read), consistency);

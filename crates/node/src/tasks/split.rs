@@ -58,6 +58,8 @@ pub(crate) struct Splits {
     /// How often a batch could not be locked because one of its keys was. Smaller batches are tried
     /// then.
     tight: BTreeMap<ShardId, u32>,
+    /// The bytes of the rows that were read for a move.
+    pub copied_bytes: u64,
     /// The mean size of the rows that were last looked at.
     row_bytes: BTreeMap<ShardId, u64>,
     /// Shards that have finished giving keys away, and should be measured again.
@@ -198,12 +200,15 @@ impl Splits {
             }
             _ => return self.abort_batch(cx, to),
         };
+        let size = |it: &Found| it.key.len() + it.value.as_ref().map_or(0, Bytes::len);
+        let bytes = found.iter().map(size).sum::<usize>();
+        if matches!(phase, SplitStep::Read | SplitStep::Pages) {
+            self.copied_bytes += bytes as u64;
+        }
         match phase {
             SplitStep::Look => {
                 let next = found.get(BATCH_ROWS).map(|it| it.key.clone()).or(next);
-                let size = |it: &Found| it.key.len() + it.value.as_ref().map_or(0, Bytes::len);
-                let (rows, bytes) = (found.len().max(1), found.iter().map(size).sum::<usize>());
-                self.row_bytes.insert(to, bytes.div_ceil(rows) as u64);
+                self.row_bytes.insert(to, bytes.div_ceil(found.len().max(1)) as u64);
                 if let Some(next) = next.and_then(|place| row::key_of_place(&place).ok()) {
                     batch.end_before(&next.1);
                 }

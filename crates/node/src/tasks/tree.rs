@@ -12,10 +12,10 @@
 //! comes, and that client waits until the replica has caught up.
 
 use super::Context;
+use crate::core::TreeAction;
 use crate::core::effect::Effect;
 use crate::core::peer::Message;
 use crate::core::shard_ids::TREE;
-use crate::core::{Origin, TreeAction};
 use crate::machine::Driver;
 use crate::replica::{Replica, Store};
 use api::tree::{Call, Facts, Reply, Told};
@@ -133,7 +133,7 @@ impl TreeClients {
             TreeAction::Sync { conn, seq } => self.send_on(cx, conn, seq, Call::Sync),
             TreeAction::Log(command) => {
                 let replica = cx.store.replicas.get_mut(&TREE).expect("its host is there");
-                replica.propose(Origin::Own, Command::Tree(Box::new(command)));
+                replica.propose(Command::Tree(Box::new(command)));
             }
             TreeAction::Heard(sessions) => {
                 let leader = cx.store.replicas.get(&TREE).and_then(|replica| replica.member.leader);
@@ -243,7 +243,7 @@ impl TreeClients {
         }
         let live = |node: NodeId| cx.core.liveness.supported_by(node, now.mono).is_some();
         // Its clients would hear of no change, and their sessions would go on holding what they hold.
-        let stuck = replica.member.is_stuck(cx.core);
+        let stuck = replica.member.is_stuck();
         let in_touch = match replica.member.leader {
             Some(leader) if leader == cx.core.me => {
                 replica.member.raft.holds_lease(cx.core.context())

@@ -12,6 +12,7 @@ mod computed;
 mod costs;
 mod cut_off;
 mod failover;
+mod full_replicas;
 mod groups;
 mod index;
 mod large;
@@ -22,6 +23,7 @@ mod many_shards;
 mod members;
 mod merges;
 mod moves;
+mod pacing;
 mod parts;
 mod range_reads;
 mod ranges;
@@ -701,6 +703,18 @@ fn a_leader_whose_disk_stays_full_hands_over_to_one_with_room() {
 }
 
 #[test]
+fn a_leader_whose_disk_is_full_again_and_again_hands_over_too() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.set(1, "k", "v");
+    let full = cluster.leader();
+    for state in [Room::Reserve, Room::Ample].repeat(3).into_iter().chain([Room::Reserve]) {
+        room(&mut cluster, full, state);
+        cluster.run_until(cluster.now + 500 * MILLISECOND);
+    }
+    assert_ne!(cluster.leader(), full);
+}
+
+#[test]
 fn an_answer_larger_than_a_frame_reaches_a_client_of_another_node() {
     let mut cluster = Cluster::new(3, &Options::default());
     let keys: Vec<String> = (0..6).map(|n| format!("key{n}")).collect();
@@ -958,7 +972,7 @@ fn put(n: u64) -> Call {
 }
 
 #[test]
-fn a_leader_whose_memtables_are_not_written_out_refuses_writes_and_still_reads() {
+fn a_leader_whose_memtables_are_not_written_out_refuses_writes_at_their_deadline_and_still_reads() {
     let mut cluster = Cluster::new(3, &small_memtables());
     cluster.set(1, "k", "v");
     let leader = cluster.leader();
@@ -967,13 +981,13 @@ fn a_leader_whose_memtables_are_not_written_out_refuses_writes_and_still_reads()
     let busy = base::Failure::NotDone(base::NotDone::Busy { retry_after_ms: 100 });
     assert_eq!(refused, Some(busy), "nothing was refused");
     let status = cluster.status(leader);
-    assert!(status.memtables_full);
+    assert_eq!(status.disk.pressure, 100);
     assert!(status.unflushed_bytes < (32 << 10) + 1024, "{} bytes", status.unflushed_bytes);
     assert_eq!(cluster.get(2, "k"), kv::Answer::Bytes(text("v")));
 
     cluster.fast_again(leader);
     cluster.run_until(cluster.now + 100 * MILLISECOND);
-    assert!(!cluster.status(leader).memtables_full);
+    assert_eq!(cluster.status(leader).disk.pressure, 0);
     cluster.set(2, "k", "w");
 }
 
@@ -1027,8 +1041,9 @@ fn deletes_pass_where_full_memtables_wait_for_a_full_disk() {
     let taken = (0..400).take_while(|n| cluster.call(1 + n % 3, put(*n)).is_ok()).count();
     let delete =
         |n: usize| Call::Kv(Batch::one(Bucket(0), Op::Delete(vec![text(&format!("key{n}"))])));
-    let busy = Err(Failure::NotDone(NotDone::Busy { retry_after_ms: 100 }));
-    assert_eq!(cluster.call(leader.0, delete(0)), busy, "the disk is only slow");
+    let busy: Result<(), _> = Err(Failure::NotDone(NotDone::Busy { retry_after_ms: 100 }));
+    let refused = (0..taken).find_map(|n| cluster.call(leader.0, delete(n)).err());
+    assert_eq!(refused.map(Err), Some(busy), "the disk is only slow");
 
     for node in &nodes {
         room(&mut cluster, *node, Room::Reserve);
@@ -1060,7 +1075,8 @@ fn deletes_pass_where_full_memtables_wait_for_a_full_disk() {
 /// room for no more.
 #[test]
 fn full_memtables_behind_a_slow_flush_become_tables_of_their_own() {
-    let mut cluster = Cluster::new(3, &small_memtables());
+    let mut cluster =
+        Cluster::new(3, &Options { memtables_bytes_max: 64 << 10, ..small_memtables() });
     cluster.set(1, "k", "v");
     let leader = cluster.leader();
     cluster.slow.insert(leader, Vec::new());
@@ -1078,31 +1094,6 @@ fn full_memtables_behind_a_slow_flush_become_tables_of_their_own() {
     assert!(sizes.iter().all(|bytes| *bytes < 12 << 10), "{sizes:?}");
     cluster.slow.remove(&leader);
     assert_eq!(cluster.get(2, "key59"), kv::Answer::Bytes(text(&"x".repeat(200))));
-}
-
-/// A snapshot of more would take up what a full disk has in reserve, and nothing could become
-/// durable there any more. What does not fit is refused without a trace, as often as it comes.
-#[test]
-fn a_full_disk_takes_a_snapshot_of_one_memtable_and_no_larger_one() {
-    let (mut cluster, lost, other) = one_behind_the_log(1);
-    room(&mut cluster, lost, Room::Reserve);
-    cluster.run_until(cluster.now + 2_000 * MILLISECOND);
-    cluster.cut.clear();
-    let rows = |cluster: &Cluster| cluster.hosts[&lost].tables.stats().rows;
-    let before = rows(&cluster);
-    cluster.run_until(cluster.now + 12_000 * MILLISECOND);
-    assert_eq!(cluster.status(lost).shards[1].snapshots_installed, 0);
-    let (status, after) = (cluster.status(lost), rows(&cluster));
-    assert!(status.unflushed_bytes < 1024, "{} bytes wait", status.unflushed_bytes);
-    assert!(after < before + 20, "{before} rows before, {after} after");
-
-    let keys = (20..500).map(|n| text(&format!("key{n}"))).collect();
-    assert_eq!(cluster.kv(other.0, Op::Delete(keys)), kv::Answer::Integer(480));
-    cluster.run_until(cluster.now + 8_000 * MILLISECOND);
-    let status = cluster.status(lost);
-    assert!(status.disk_full);
-    assert_eq!(status.shards[1].snapshots_installed, 1);
-    assert_eq!(status.shards[1].applied, cluster.status(other).shards[1].applied);
 }
 
 #[test]
@@ -1123,7 +1114,7 @@ fn a_full_follower_with_headroom_keeps_up_with_the_others() {
 
 /// If it took them all, it would have no reserve left for the deletes that follow.
 #[test]
-fn a_follower_that_is_full_first_refuses_the_writes_of_the_others_and_gets_a_snapshot() {
+fn a_follower_that_is_full_first_refuses_the_writes_of_the_others() {
     let mut options = Options::default();
     options.engine.memtable_bytes = 8 << 10;
     let mut cluster = Cluster::new(3, &options);
@@ -1145,12 +1136,6 @@ fn a_follower_that_is_full_first_refuses_the_writes_of_the_others_and_gets_a_sna
     let read = Call::Kv(Batch::one(Bucket(0), Op::Exists(vec![text("key299")])));
     let found = Reply::Kv(kv::Outcome::Answers(vec![kv::Answer::Integer(1)]));
     assert_eq!(cluster.call_at(first.0, read, api::Consistency::Eventual), Ok(found));
-
-    let keys = keys.iter().map(|key| text(key)).collect();
-    assert_eq!(cluster.kv(leader.0, Op::Delete(keys)), kv::Answer::Integer(300));
-    cluster.run_until(cluster.now + 30_000 * MILLISECOND);
-    assert_eq!(cluster.status(first).shards[1].snapshots_installed, 1);
-    assert_eq!(last(&cluster, first), last(&cluster, leader));
 }
 
 /// Were a table merged away that is still to be asked, the answer would pass for damage, and the node
@@ -1187,7 +1172,7 @@ fn a_snapshot_that_a_full_disk_refused_comes_again_once_there_is_room() {
     let (mut cluster, lost, other) = one_behind_the_log(4);
     cluster.cut.clear();
     room(&mut cluster, lost, Room::Reserve);
-    cluster.run_until(cluster.now + 12_000 * MILLISECOND);
+    cluster.run_until(cluster.now + 8_000 * MILLISECOND);
     assert_eq!(cluster.status(lost).shards[1].snapshots_installed, 0);
     let counts_as_full = |cluster: &Cluster| {
         cluster.status(other).nodes.iter().any(|it| it.node == lost && it.disk_full)

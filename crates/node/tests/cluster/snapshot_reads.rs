@@ -234,3 +234,63 @@ fn writers_hardly_wait_for_a_moment() {
     // It waits for pledges, too: three to four and a half trips, by the seed.
     assert!(beside <= alone + 5 * trip, "{beside} ns in place of {alone}, a trip takes {trip}");
 }
+
+/// A snapshot of the databases on one node, whose keys have all been overwritten since; and its name.
+fn overwritten_under_a_snapshot() -> (Cluster, u64) {
+    let mut cluster = Cluster::new(1, &small_memtables());
+    let write =
+        |cluster: &mut Cluster| (0..600).for_each(|n| drop(cluster.call(1, put(n)).unwrap()));
+    cluster.run_until(2_000 * MILLISECOND);
+    write(&mut cluster);
+    let opened = cluster.call(1, Call::Leaderless(Box::new(Ask::Snapshot(Default::default()))));
+    let Ok(Reply::Kv(Outcome::Answers(answers))) = opened else { panic!("{opened:?}") };
+    let [Answer::List(answers)] = &answers[..] else { panic!("{answers:?}") };
+    let Answer::Bytes(view) = &answers[0] else { panic!("{answers:?}") };
+    write(&mut cluster);
+    (cluster, std::str::from_utf8(view).unwrap().parse().unwrap())
+}
+
+fn step(cluster: &mut Cluster, view: u64, step: SnapshotStep) -> WalkReply {
+    let request = WalkRequest { bucket: Bucket(0), walk: Walk::Snapshot { view, step } };
+    let reply = cluster.call(1, Call::Leaderless(Box::new(Ask::Of(NodeId(1), request))));
+    let Ok(Reply::Walk(reply)) = reply else { panic!("{reply:?}") };
+    reply
+}
+
+#[test]
+fn keys_that_a_client_has_given_up_are_gone_for_it_and_the_others_stay() {
+    let (mut cluster, view) = overwritten_under_a_snapshot();
+    let (shard, half) = (underpin_node::KV, Bytes::from_static(&[1, 0x40]));
+    let from_half = || SnapshotStep::Page { shard, from: half.clone() };
+    let before = step(&mut cluster, view, from_half());
+    assert!(matches!(&before, WalkReply::Part { found, .. } if !found.is_empty()), "{before:?}");
+    step(&mut cluster, view, SnapshotStep::Done { shard, until: half.clone() });
+    let (tables, old) = (&cluster.hosts[&NodeId(1)].tables, cluster.oldest[&NodeId(1)]);
+    let all = storage::tables::RangeLimit { rows: usize::MAX, bytes: usize::MAX };
+    let read = tables.range(&base::KeyRange::all(), old, all);
+    assert!(
+        matches!(read, Err(storage::tables::TablesError::Released { .. })),
+        "no file is released"
+    );
+    assert_eq!(step(&mut cluster, view, from_half()), before);
+    let from_start = SnapshotStep::Page { shard, from: Bytes::new() };
+    assert_eq!(step(&mut cluster, view, from_start), WalkReply::Count(0));
+    step(&mut cluster, view, SnapshotStep::Done { shard, until: Bytes::new() });
+    assert_eq!(step(&mut cluster, view, from_half()), WalkReply::Count(0));
+}
+
+#[test]
+fn a_snapshot_ends_soon_after_its_connection_unless_its_client_comes_back() {
+    let (mut cluster, view) = overwritten_under_a_snapshot();
+    let mut views_after = |is_closed: bool, seconds: u64| {
+        if is_closed {
+            cluster.send(cluster.now, NodeId(1), Input::Client(FromConn::Close(CONN)));
+        }
+        cluster.run_until(cluster.now + seconds * 1_000 * MILLISECOND);
+        step(&mut cluster, view, SnapshotStep::Keep) != WalkReply::Count(0)
+    };
+    assert!(views_after(false, 30) && views_after(true, 3) && views_after(false, 30));
+    assert!(!views_after(true, 6));
+    cluster.run_until(cluster.now + 1_000 * MILLISECOND);
+    assert_eq!(cluster.oldest[&NodeId(1)], cluster.hosts[&NodeId(1)].tables.generation());
+}

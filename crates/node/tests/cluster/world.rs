@@ -6,7 +6,7 @@ use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, Random, Time, Wa
 use state::kv::{self, Batch, Bucket, Expiry, Op, Outcome, When};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::disk::SimDisk;
-use storage::tables::{ModelTables, RangeLimit, Tables};
+use storage::tables::{ModelTables, RangeLimit, Tables, Urgency};
 use storage::wal::{Wal, WalOptions};
 use underpin_node::{Boot, Effect, Fetch, FetchId, Fetched, Identity, Input, Node, Options};
 
@@ -161,6 +161,7 @@ impl Cluster {
             disk.crash(random);
             let (wal, recovered) = Wal::open(Box::new(disk.clone()), small_log()).unwrap();
             host.log = Some((disk, wal));
+            host.tables = host.tables.reopened();
             let generation = host.tables.generation();
             let all = RangeLimit { rows: usize::MAX, bytes: usize::MAX };
             let boot = Boot {
@@ -268,9 +269,11 @@ impl Cluster {
                 Some(waiting) => waiting.push(job),
                 None => self.write_out(id, &job),
             },
-            Effect::Compact { oldest, dead } => {
-                self.oldest.insert(id, oldest);
-                self.compactions.push(dead);
+            Effect::Retain(retention) => {
+                self.oldest
+                    .insert(id, retention.older.keys().fold(retention.from, |a, b| a.min(*b)));
+                self.compactions.push(retention.dead.iter().copied().collect());
+                self.hosts[&id].tables.compact(&retention, Urgency::Busy).unwrap();
             }
             Effect::Push(push) => self.pushes.push((id, push)),
             Effect::Garbage(_) | Effect::Peers(_) | Effect::Segments(_) => {}

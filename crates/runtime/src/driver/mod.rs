@@ -430,7 +430,7 @@ impl Shared {
                     core.helpers.fetch(id, fetch);
                 }
                 Effect::Flush(job) => core.helpers.flush(job),
-                Effect::Compact { oldest, dead } => core.helpers.compact(oldest, dead),
+                Effect::Retain(retention) => core.helpers.retain(retention),
                 Effect::Segments(job) => core.helpers.segments(job),
                 Effect::Garbage(tables) => core.helpers.discard(tables),
                 Effect::Peers(peers) => self.relink(core, peers),

@@ -2,33 +2,25 @@
 
 use super::tests::Bench;
 use super::*;
-use base::{Bytes, Key, KeyRange};
+use base::{Bytes, KeyRange};
 use node::Fetched;
-use std::collections::BTreeSet;
 use std::sync::Mutex;
-use std::sync::atomic::AtomicUsize;
 use storage::disk::SimDisk;
 use storage::engine::{Engine, EngineOptions};
-use storage::tables::{
-    Compacted, Direction, ModelTables, Reserved, Run, TablesError, TablesStats, Visitor,
-};
+use storage::tables::{Direction, Job, ModelTables, Run, Store, TablesError, Visitor};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const KEY: Bytes = Bytes::from_static(b"12345678key");
 
 /// How a call that waits is to end.
 enum Release {
-    /// A compaction says whether there is more to do.
-    Return {
-        more: bool,
-    },
+    Return,
     Panic,
 }
 
 /// Tables whose compactions and range reads wait until the test releases them.
 struct Gated {
     rows: ModelTables,
-    fresh_runs: AtomicUsize,
     entered: mpsc::Sender<&'static str>,
     releases: Mutex<mpsc::Receiver<Release>>,
     /// The calls that have changed the tables, in order.
@@ -36,24 +28,24 @@ struct Gated {
 }
 
 impl Gated {
-    fn wait(&self, call: &'static str) -> bool {
+    fn wait(&self, call: &'static str) {
         self.entered.send(call).unwrap();
         let release = self.releases.lock().unwrap().recv_timeout(PATIENCE);
         match release.expect("the test releases every call") {
-            Release::Return { more } => more,
+            Release::Return => {}
             Release::Panic => panic!("a broken table"),
         }
     }
 }
 
 impl Tables for Gated {
+    fn store(&self) -> &Store {
+        self.rows.store()
+    }
+
     fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
         self.finished.lock().unwrap().push("flush");
         self.rows.ingest(run)
-    }
-
-    fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
-        self.rows.get(keys, generation)
     }
 
     fn scan(
@@ -67,30 +59,10 @@ impl Tables for Gated {
         self.rows.scan(range, direction, generation, visit)
     }
 
-    fn compact(&self, _: u64, _: &BTreeSet<u64>) -> Result<Compacted, TablesError> {
-        let more = self.wait("compact");
+    fn merge(&self, job: &Job) -> Result<(), TablesError> {
+        self.wait("compact");
         self.finished.lock().unwrap().push("compact");
-        Ok(Compacted { more, gone: BTreeSet::new() })
-    }
-
-    fn lend(&self, _: u64) -> Result<u64, TablesError> {
-        Ok(0)
-    }
-
-    fn tend(&self) -> Result<Reserved, TablesError> {
-        Ok(Reserved::Whole)
-    }
-
-    fn generation(&self) -> u64 {
-        self.rows.generation()
-    }
-
-    fn stats(&self) -> TablesStats {
-        let fresh_runs = self.fresh_runs.load(Ordering::Relaxed);
-        if fresh_runs >= upkeep::FRESH_RUNS_MAX {
-            self.entered.send("stats").unwrap();
-        }
-        TablesStats { fresh_runs, ..self.rows.stats() }
+        self.rows.merge(job)
     }
 }
 
@@ -102,11 +74,15 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new() -> Fixture {
+    /// With so many runs in the tables, all of the same key.
+    fn with_runs(runs: usize) -> Fixture {
+        let (rows, key, value) = (ModelTables::new(), KEY, Bytes::new());
+        for _ in 0..runs {
+            rows.ingest(&mut std::iter::once((&key, Some(&value)))).unwrap();
+        }
         let ((entered_in, entered), (release, releases)) = (mpsc::channel(), mpsc::channel());
         let tables = Arc::new(Gated {
-            rows: ModelTables::new(),
-            fresh_runs: AtomicUsize::new(0),
+            rows,
             entered: entered_in,
             releases: Mutex::new(releases),
             finished: Mutex::default(),
@@ -115,8 +91,7 @@ impl Fixture {
     }
 
     fn with_running_compaction() -> Fixture {
-        let mut fixture = Fixture::new();
-        fixture.bench.helpers().compact(0, Vec::new());
+        let fixture = Fixture::with_runs(5);
         fixture.expect_call("compact");
         fixture
     }
@@ -125,8 +100,8 @@ impl Fixture {
         assert_eq!(self.entered.recv_timeout(PATIENCE), Ok(call));
     }
 
-    fn release(&self, more: bool) {
-        self.release.send(Release::Return { more }).unwrap();
+    fn release(&self) {
+        self.release.send(Release::Return).unwrap();
     }
 
     fn flush(&mut self) {
@@ -139,8 +114,9 @@ impl Fixture {
     fn input(&mut self) -> Result<Input, String> {
         loop {
             let report = self.bench.report().expect("a helper thread reports");
-            if let Some(input) = self.bench.helpers().reported(report)? {
-                return Ok(input);
+            match self.bench.helpers().reported(report)? {
+                None | Some(Input::Tables(_) | Input::Debt(_)) => {}
+                Some(input) => return Ok(input),
             }
         }
     }
@@ -151,33 +127,22 @@ fn a_flush_does_not_wait_for_a_compaction() {
     let mut fixture = Fixture::with_running_compaction();
     fixture.flush();
     assert!(matches!(fixture.input(), Ok(Input::Flushed { .. })));
-    fixture.release(false);
+    fixture.release();
     fixture.bench.end();
     assert_eq!(*fixture.tables.finished.lock().unwrap(), ["flush", "compact"]);
 }
 
 #[test]
-fn a_flush_waits_for_the_compaction_when_too_many_runs_are_uncompacted() {
-    let mut fixture = Fixture::with_running_compaction();
-    fixture.tables.fresh_runs.store(upkeep::FRESH_RUNS_MAX, Ordering::Relaxed);
-    fixture.flush();
-    fixture.expect_call("stats");
-    fixture.release(false);
-    assert!(matches!(fixture.input(), Ok(Input::Flushed { .. })));
-    assert_eq!(*fixture.tables.finished.lock().unwrap(), ["compact", "flush"]);
+fn compactions_run_side_by_side_and_the_end_of_one_starts_the_next() {
+    // One compaction takes at most fifteen runs.
+    let fixture = Fixture::with_runs(35);
+    (0..2).for_each(|_| fixture.expect_call("compact"));
+    fixture.release();
+    fixture.expect_call("compact");
+    // The last ones merge what these have left.
+    (0..8).for_each(|_| fixture.release());
     fixture.bench.end();
-}
-
-#[test]
-fn the_end_of_a_compaction_starts_the_next_one_without_a_new_job() {
-    let fixture = Fixture::with_running_compaction();
-    for more in [true, true] {
-        fixture.release(more);
-        fixture.expect_call("compact");
-    }
-    fixture.release(false);
-    fixture.bench.end();
-    assert_eq!(*fixture.tables.finished.lock().unwrap(), ["compact"; 3]);
+    assert!(fixture.tables.finished.lock().unwrap().len() >= 3);
 }
 
 #[test]
@@ -191,7 +156,7 @@ fn a_panic_in_a_compaction_stops_the_node() {
 
 #[test]
 fn keys_are_read_while_another_thread_of_the_pool_waits_for_the_disk() {
-    let mut fixture = Fixture::new();
+    let mut fixture = Fixture::with_runs(0);
     fixture.flush();
     let Ok(Input::Flushed { generation, .. }) = fixture.input() else { panic!("no flush") };
     let range = Fetch::Range { generation, range: KeyRange::all(), rows_max: 9, bytes_max: 999 };
@@ -202,7 +167,7 @@ fn keys_are_read_while_another_thread_of_the_pool_waits_for_the_disk() {
         panic!("the keys were not read first");
     };
     assert_eq!(values, [Some(Bytes::from_static(b"value"))]);
-    fixture.release(false);
+    fixture.release();
     let Ok(Input::Fetched(FetchId(1), Fetched::Range(storage::tables::RangeSlice { rows, .. }))) =
         fixture.input()
     else {

@@ -2,120 +2,29 @@
 
 use super::tests::{Bench, SEGMENT};
 use super::*;
-use base::{Bytes, Index, Key, KeyRange, LogStart, ShardId, Term};
-use std::collections::BTreeSet;
-use std::sync::Mutex;
+use base::{Bytes, Index, LogStart, ShardId, Term};
 use storage::disk::SimDisk;
 use storage::engine::{Engine, EngineOptions};
-use storage::tables::{
-    Compacted, Direction, ModelTables, Reserved, Run, TablesError, TablesStats, Visitor,
-};
+use storage::tables::ModelTables;
 
-/// Bytes of a table; the reserve has room for one, and for a segment.
-const TABLE: u64 = 100 << 10;
-const RESERVE: u64 = TABLE + SEGMENT;
+/// Bytes of a row; the reserve has room for a table of one, and for a segment.
+const ROW: u64 = 100 << 10;
+const RESERVE: u64 = 2 * ROW + SEGMENT;
 
-/// Tables of a fixed size on the log's disk, which has so many bytes in all. A merge leaves nothing.
-struct Shared {
-    log: SimDisk,
-    rows: ModelTables,
-    state: Mutex<State>,
-}
-
-#[derive(Clone, Copy)]
-struct State {
-    bytes: u64,
-    tables: u64,
-    reserve: u64,
-}
-
-impl Shared {
-    fn new(bytes: u64) -> Arc<Shared> {
-        let state = Mutex::new(State { bytes, tables: 0, reserve: 0 });
-        Arc::new(Shared { log: SimDisk::new(), rows: ModelTables::new(), state })
-    }
-
-    /// Changes what is on the disk, if there is room, and leaves the rest to the log.
-    fn change(&self, change: impl FnOnce(&mut State)) -> Result<State, TablesError> {
-        let mut state = self.state.lock().unwrap();
-        let mut next = *state;
-        change(&mut next);
-        let taken = next.tables * TABLE + next.reserve;
-        if taken + self.log.used() > next.bytes && taken > state.tables * TABLE + state.reserve {
-            return Err(TablesError::Full);
-        }
-        *state = next;
-        self.log.set_capacity(Some(next.bytes.saturating_sub(taken).max(self.log.used())));
-        Ok(next)
-    }
-
-    /// Somebody else takes all the room there is.
-    fn fill(&self) {
-        let log = self.log.used();
-        self.change(|state| state.bytes = log + state.tables * TABLE + state.reserve).unwrap();
-    }
-
-    fn state(&self) -> State {
-        *self.state.lock().unwrap()
-    }
-}
-
-impl Tables for Shared {
-    fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
-        self.change(|state| state.tables += 1)?;
-        self.rows.ingest(run)
-    }
-
-    fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
-        self.rows.get(keys, generation)
-    }
-
-    fn scan(
-        &self,
-        range: &KeyRange,
-        direction: Direction,
-        generation: u64,
-        visit: Visitor<'_>,
-    ) -> Result<(), TablesError> {
-        self.rows.scan(range, direction, generation, visit)
-    }
-
-    fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {
-        self.change(|state| state.tables = 0)?;
-        self.rows.compact(oldest, dead)
-    }
-
-    fn lend(&self, bytes: u64) -> Result<u64, TablesError> {
-        let before = self.state().reserve;
-        let after = self.change(|state| state.reserve = state.reserve.saturating_sub(bytes))?;
-        Ok(before - after.reserve)
-    }
-
-    fn tend(&self) -> Result<Reserved, TablesError> {
-        const STEP: u64 = 50 << 10;
-        match self.change(|state| state.reserve = (state.reserve + STEP).min(RESERVE)) {
-            Ok(state) if state.reserve == RESERVE => Ok(Reserved::Whole),
-            Ok(_) => Ok(Reserved::Growing),
-            Err(_) => Ok(Reserved::Short),
-        }
-    }
-
-    fn generation(&self) -> u64 {
-        self.rows.generation()
-    }
-
-    fn stats(&self) -> TablesStats {
-        self.rows.stats()
-    }
-}
-
-/// A node's helpers on a disk of so many bytes, with the reserve whole.
-fn bench(bytes: u64) -> (Bench, Arc<Shared>) {
-    let shared = Shared::new(bytes);
-    let bench = Bench::with(shared.log.clone(), shared.clone());
-    wait_for("a reserve, which the directory did not have", || shared.state().reserve == RESERVE);
-    wait_for("the log's reserve", || shared.log.used() >= 2 * SEGMENT);
-    (bench, shared)
+/// A node's helpers with the reserve whole and one row in the tables, on a disk whose other room
+/// somebody else has taken.
+fn bench() -> (Bench, ModelTables) {
+    let disk = SimDisk::new();
+    let tables = ModelTables::on(disk.clone(), ModelTables::options(RESERVE));
+    tables
+        .ingest(&mut *std::mem::ManuallyDrop::new(memtable(b"old", Some(2 * ROW)).rows.rows()))
+        .unwrap();
+    let bench = Bench::with(disk.clone(), Arc::new(tables.clone()));
+    let whole = RESERVE + tables.stats().disk_bytes;
+    wait_for("a reserve, which the directory did not have", || disk.beside() == whole);
+    wait_for("the log's reserve", || disk.used() >= 2 * SEGMENT);
+    disk.set_capacity(Some(disk.used() + whole));
+    (bench, tables)
 }
 
 fn wait_for(what: &str, mut there: impl FnMut() -> bool) {
@@ -126,9 +35,21 @@ fn wait_for(what: &str, mut there: impl FnMut() -> bool) {
     }
 }
 
-fn memtable(engine: &mut Engine) -> FlushJob {
-    engine.write([(Bytes::from_static(b"12345678key"), Some(Bytes::from_static(b"value")))]);
+/// Gives a key a value of so many bytes, or deletes it.
+fn memtable(key: &[u8], bytes: Option<u64>) -> FlushJob {
+    let mut engine = Engine::new(EngineOptions::default(), 0);
+    engine.write([(
+        [b"12345678", key].concat().into(),
+        bytes.map(|it| Bytes::from(vec![0; it as usize])),
+    )]);
     engine.freeze().expect("there is something to flush")
+}
+
+/// Deletes the first row as a node does.
+fn delete_old(bench: &mut Bench, tables: &ModelTables) {
+    bench.helpers().flush(memtable(b"old", None));
+    flushed(bench);
+    bench.helpers().retain(Retention::since(tables.generation(), Default::default()));
 }
 
 /// Takes reports in until a flush is told.
@@ -150,18 +71,15 @@ fn until_room(bench: &mut Bench, room: Room) {
 
 #[test]
 fn a_memtable_that_does_not_fit_is_written_into_the_reserve_and_merging_brings_it_back() {
-    let (mut bench, shared) = bench(4 << 20);
-    let mut engine = Engine::new(EngineOptions::default(), 0);
-    shared.fill();
-    let first = memtable(&mut engine);
-    bench.helpers().flush(first);
+    let (mut bench, tables) = bench();
+    bench.helpers().flush(memtable(b"new", Some(ROW)));
     flushed(&mut bench);
     until_room(&mut bench, Room::Reserve);
-    assert_eq!(shared.state().tables, 1);
+    assert_eq!(tables.stats().rows, 2);
     // Not until all of it is there again are clients told to go on.
-    bench.helpers().compact(1, Vec::new());
+    delete_old(&mut bench, &tables);
     until_room(&mut bench, Room::Ample);
-    assert_eq!((shared.state().tables, shared.state().reserve), (0, RESERVE));
+    assert_eq!(tables.stats().rows, 1);
     bench.end();
 }
 
@@ -169,20 +87,17 @@ fn a_memtable_that_does_not_fit_is_written_into_the_reserve_and_merging_brings_i
 /// what waits there: the log is lent a segment, the flush the rest, and both go on unaided.
 #[test]
 fn a_flush_behind_a_blocked_log_gets_through_and_frees_it() {
-    let (mut bench, shared) = bench(4 << 20);
-    let mut engine = Engine::new(EngineOptions::default(), 0);
-    shared.fill();
+    let (mut bench, tables) = bench();
     bench.blocked();
     let last = bench.ticket;
-    let job = memtable(&mut engine);
-    bench.helpers().flush(job);
+    bench.helpers().flush(memtable(b"new", Some(ROW)));
     assert_eq!(bench.helpers().waiting.len(), 1, "it waits for the log");
     bench.durable(last);
     flushed(&mut bench);
     // As the node does it: what the table holds may leave the log, and the table may be merged.
     let start = LogStart { index: Index(last), term: Term(1), ..LogStart::default() };
     bench.give(Record::LogStart { shard: ShardId(1), start });
-    bench.helpers().compact(1, Vec::new());
+    delete_old(&mut bench, &tables);
     until_room(&mut bench, Room::Ample);
     bench.end();
 }

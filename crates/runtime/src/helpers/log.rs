@@ -31,8 +31,8 @@ pub(super) struct Job {
 
 /// Serves the log until the node is gone.
 pub(super) fn run(wal: Wal, jobs: &Receiver<Job>, post: &Post) -> Result<(), String> {
-    let mut log =
-        Log { wal, post, queue: WriteQueue::default(), clock: Elapsed::start(), room: Room::Ample };
+    let (queue, clock) = (WriteQueue::default(), Elapsed::start());
+    let mut log = Log { wal, post, queue, clock, room: Room::Ample, is_tight: false };
     let (mut pause, mut housekeeping_at) = (Duration::ZERO, Instant::now());
     loop {
         match jobs.recv_timeout(log.patience(pause)) {
@@ -61,6 +61,8 @@ struct Log<'a> {
     clock: Elapsed,
     /// As the node was told.
     room: Room,
+    /// Whether it takes as little space as it can.
+    is_tight: bool,
 }
 
 impl Log<'_> {
@@ -77,11 +79,13 @@ impl Log<'_> {
     fn take_up(&mut self, job: Job, jobs: &Receiver<Job>) {
         let (mut bytes, mut last, mut together) = (0, None, Vec::new());
         for Job { class, ticket, mut records } in std::iter::once(job).chain(jobs.try_iter()) {
+            let more = cost(&records);
+            self.post.metrics.log_bytes.add(more as u64);
             if class == IoClass::Topics {
                 self.queue.take_up(class, ticket, records);
                 continue;
             }
-            (bytes, last) = (bytes + cost(&records), Some(ticket));
+            (bytes, last) = (bytes + more, Some(ticket));
             together.append(&mut records);
             if bytes >= SYNC_BYTES {
                 break;
@@ -113,8 +117,11 @@ impl Log<'_> {
 
     /// A piece of housekeeping. True: there is more to do.
     fn maintain(&mut self) -> Result<bool, String> {
-        let tight = self.post.tables_full.load(Ordering::Relaxed);
-        let more = self.queue.maintain(&mut self.wal, tight).map_err(stopped)?;
+        // A spare segment must not be what fills the disk, which would be full and free by turns.
+        let wanted = self.wal.segment_bytes() * if self.is_tight { 3 } else { 1 };
+        self.is_tight = self.post.tables_full.load(Ordering::Relaxed)
+            || self.post.spare_bytes.load(Ordering::Relaxed) < wanted;
+        let more = self.queue.maintain(&mut self.wal, self.is_tight).map_err(stopped)?;
         self.tell_room();
         Ok(more)
     }

@@ -23,13 +23,13 @@ use base::Mono;
 use node::{Fetch, FetchId, Input, Room};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use storage::disk::Disk;
 use storage::engine::{FlushJob, FrozenMemtable};
-use storage::tables::Tables;
+use storage::tables::{Retention, Tables};
 use storage::wal::{IoClass, Record, Tickets, Wal};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -58,6 +58,8 @@ struct Post {
     killed: Arc<AtomicBool>,
     /// The tables have no room: the log should leave them what it can.
     tables_full: Arc<AtomicBool>,
+    /// What may still be written before they have none.
+    spare_bytes: Arc<AtomicU64>,
 }
 
 impl Post {
@@ -141,7 +143,8 @@ impl Helpers {
         metrics: Arc<Metrics>,
         killed: Arc<AtomicBool>,
     ) -> std::io::Result<(Helpers, Vec<JoinHandle<()>>)> {
-        let post = Post { reports, metrics, killed, tables_full: Arc::default() };
+        let (tables_full, spare_bytes) = (Arc::default(), Arc::new(u64::MAX.into()));
+        let post = Post { reports, metrics, killed, tables_full, spare_bytes };
         let (log, log_jobs) = mpsc::channel();
         let (fetch, fetch_jobs) = mpsc::channel();
         let (upkeep, upkeep_jobs) = mpsc::channel();
@@ -196,11 +199,11 @@ impl Helpers {
         self.release();
     }
 
-    pub(crate) fn compact(&self, oldest: u64, dead: Vec<u64>) {
-        let _ = self.upkeep.send(upkeep::Job::Compact { oldest, dead: dead.into_iter().collect() });
+    pub(crate) fn retain(&self, retention: Retention) {
+        let _ = self.upkeep.send(upkeep::Job::Retain(retention));
     }
 
-    /// See [`Tables::request_purge`].
+    /// See [`Upkeep::request_purge`](storage::tables::upkeep::Upkeep::request_purge).
     pub(crate) fn request_purge(&self) {
         let _ = self.upkeep.send(upkeep::Job::RequestPurge);
     }

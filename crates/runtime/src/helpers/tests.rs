@@ -77,7 +77,7 @@ impl Bench {
             assert!(started.elapsed() < Duration::from_secs(60), "the log makes no reserve");
             std::thread::sleep(Duration::from_millis(1));
         }
-        self.disk.set_capacity(Some(self.disk.used()));
+        self.disk.set_capacity(Some(self.disk.used() + self.disk.beside()));
         while self.helpers().room() != Room::None {
             let ticket = self.log(16 << 10);
             while self.helpers().tickets.durable_through() < ticket
@@ -247,8 +247,10 @@ fn a_flush_waits_until_the_log_before_it_is_durable() {
     bench.durable(ticket);
     assert!(bench.helpers().waiting.is_empty());
     let flushed = loop {
-        if let Report::Input(input) = bench.report().expect("the flush is told") {
-            break input;
+        match bench.report().expect("the flush is told") {
+            Report::Input(Input::Tables(_)) => {}
+            Report::Input(input) => break input,
+            _ => {}
         }
     };
     assert!(matches!(flushed, Input::Flushed { generation: 1, .. }), "{flushed:?}");

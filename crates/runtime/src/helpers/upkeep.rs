@@ -1,42 +1,32 @@
-//! The upkeep thread flushes memtables, and starts a thread for each compaction so that no flush
-//! waits for one. What is done when, and what happens on a full disk, is [`Upkeep`]'s.
+//! The upkeep thread flushes memtables, and starts a thread for each merge so that no flush waits for
+//! one. What is done when, and what happens on a full disk, is [`Upkeep`]'s.
 
 use super::{Elapsed, Post, Report, panic_text};
 use node::{Input, Room};
-use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender};
 use std::thread::{self, Scope};
-use std::time::Duration;
 use storage::engine::{FlushJob, FrozenMemtable};
-use storage::tables::Tables;
-use storage::tables::upkeep::{Done, Merged, TABLE_BYTES, Upkeep};
-
-/// With nothing to do, a look at the queue is due after this; a job ends it sooner.
-const IDLE: Duration = Duration::from_secs(60);
-/// With this many uncompacted runs, flushes wait for the compaction: each run slows reads down.
-pub(super) const FRESH_RUNS_MAX: usize = 16;
+use storage::tables::upkeep::{Done, Finished, Upkeep};
+use storage::tables::{Retention, Tables};
 
 /// What there is to do.
 pub(super) enum Job {
     Flush(FlushJob),
-    Compact {
-        oldest: u64,
-        dead: BTreeSet<u64>,
-    },
+    Retain(Retention),
     RequestPurge,
     Discard(Vec<Arc<FrozenMemtable>>),
     /// The log is blocked until there are so many bytes for it; zero says that it goes on.
     LogNeeds(u64),
-    /// The compaction thread has ended, or has panicked with this message.
-    Merged(Result<Merged, String>),
+    /// The thread of a task has ended, or has panicked with this message.
+    Finished(Result<Finished, String>),
     /// The node is gone. What was not done yet is in the log.
     Stop,
 }
 
-/// Looks after the tables until the node is gone. Compaction threads report to `jobs` through `queue`.
+/// Looks after the tables until the node is gone. The threads of tasks report to `jobs` through `queue`.
 pub(super) fn run(
     tables: &dyn Tables,
     (queue, jobs): (&Sender<Job>, &Receiver<Job>),
@@ -46,6 +36,11 @@ pub(super) fn run(
     thread::scope(|scope| serve(scope, tables, &clock, (queue, jobs), post))
 }
 
+/// How many merges may run at a time: half the cores, and at least a long one and a short one.
+fn merge_threads() -> usize {
+    thread::available_parallelism().map_or(2, |cores| (cores.get() / 2).clamp(2, 8))
+}
+
 fn serve<'scope>(
     scope: &'scope Scope<'scope, '_>,
     tables: &'scope dyn Tables,
@@ -53,22 +48,19 @@ fn serve<'scope>(
     (queue, jobs): (&'scope Sender<Job>, &Receiver<Job>),
     post: &Post,
 ) -> Result<(), String> {
-    let mut upkeep = Upkeep::new(clock.now(), TABLE_BYTES);
-    let (mut is_compacting, mut is_behind) = (false, false);
+    let (mut upkeep, mut damage) = (Upkeep::new(clock.now(), merge_threads()), None);
     let name = thread::current().name().unwrap_or_default().replace("upkeep", "compact");
     loop {
-        let due = upkeep.due().filter(|_| !is_behind);
-        let first = jobs.recv_timeout(due.map_or(IDLE, |at| IDLE.min(clock.until(at))));
+        let first = jobs.recv_timeout(clock.until(upkeep.due()));
         for job in first.into_iter().chain(jobs.try_iter()) {
             match job {
                 Job::Flush(job) => upkeep.flush(job),
-                Job::Compact { oldest, dead } => upkeep.compact(oldest, dead),
-                Job::RequestPurge => tables.request_purge(),
+                Job::Retain(retention) => upkeep.retain(retention),
+                Job::RequestPurge => upkeep.request_purge(),
                 Job::Discard(tables) => drop(tables),
                 Job::LogNeeds(bytes) => upkeep.log_needs(bytes),
-                Job::Merged(merged) => {
-                    is_compacting = false;
-                    upkeep.merged(merged?, clock.now()).map_err(|error| error.to_string())?;
+                Job::Finished(finished) => {
+                    upkeep.finished(finished?, clock.now()).map_err(|error| error.to_string())?;
                 }
                 Job::Stop => return Ok(()),
             }
@@ -76,27 +68,23 @@ fn serve<'scope>(
         if post.killed() {
             return Ok(());
         }
-        is_behind = is_compacting && tables.stats().fresh_runs >= FRESH_RUNS_MAX;
-        if is_behind {
-            continue;
-        }
-        if let Some(merge) = upkeep.take_merge(clock.now()) {
-            let compact = move || {
-                let merged = catch_unwind(AssertUnwindSafe(|| merge.run(tables, &|| clock.now())));
-                // If the upkeep thread has stopped, nobody needs the outcome.
-                let _ = queue.send(Job::Merged(merged.map_err(|panic| panic_text(&*panic))));
-            };
-            let thread = thread::Builder::new().name(name.clone()).spawn_scoped(scope, compact);
-            thread.map_err(|error| format!("starting a thread: {error}"))?;
-            is_compacting = true;
-        }
         let worked = upkeep.work(tables, &|| clock.now());
-        upkeep.done().into_iter().for_each(|done| tell(done, post));
+        upkeep.done().into_iter().for_each(|done| tell(done, &mut damage, post));
         worked.map_err(|error| error.to_string())?;
+        for task in upkeep.take_tasks() {
+            let run = move || {
+                let finished = catch_unwind(AssertUnwindSafe(|| task.run(tables, &|| clock.now())));
+                // If the upkeep thread has stopped, nobody needs the outcome.
+                let _ = queue.send(Job::Finished(finished.map_err(|panic| panic_text(&*panic))));
+            };
+            let thread = thread::Builder::new().name(name.clone()).spawn_scoped(scope, run);
+            thread.map_err(|error| format!("starting a thread: {error}"))?;
+        }
     }
 }
 
-fn tell(done: Done, post: &Post) {
+/// `damage` is what was last logged.
+fn tell(done: Done, damage: &mut Option<String>, post: &Post) {
     match done {
         Done::Flushed { id, generation, took } => {
             post.metrics.flushes.one();
@@ -113,6 +101,15 @@ fn tell(done: Done, post: &Post) {
         Done::Room(room) => {
             post.tables_full.store(room != Room::Ample, Ordering::Relaxed);
             post.report(Report::TablesRoom(room));
+        }
+        Done::Debt(debt) => post.report(Report::Input(Input::Debt(debt))),
+        Done::Report(report) => {
+            if let Some(found) = report.damage.as_ref().filter(|_| report.damage != *damage) {
+                tracing::error!("the scrubber has found damage: {found}");
+            }
+            damage.clone_from(&report.damage);
+            post.spare_bytes.store(report.spare_bytes, Ordering::Relaxed);
+            post.report(Report::Input(Input::Tables(report)));
         }
         Done::Unfit | Done::Lent(_) => {}
     }

@@ -109,7 +109,7 @@ impl World<'_> {
         }
         let Some((disk, tables, incarnation)) = host.disk_damage.image.take() else {
             let image =
-                host.used.then(|| (host.disk.image(), host.tables.image(), host.incarnation));
+                host.used.then(|| (host.disk.image(), host.tables.reopened(), host.incarnation));
             host.disk_damage.image = image;
             return self.say(format!("an image of n{}'s disk is taken", number + 1));
         };

@@ -26,10 +26,9 @@ use base::Mono;
 use base::failure::{Failure, NotDone};
 use base::time::{MILLISECOND, SECOND};
 use node::{Input, Room};
-use std::collections::BTreeSet;
 use storage::engine::FlushJob;
-use storage::tables::ModelTables;
 use storage::tables::upkeep::Done;
+use storage::tables::{ModelTables, Retention};
 use storage::wal::WalOptions;
 use storage::wal::queue::Written;
 
@@ -53,7 +52,7 @@ impl World<'_> {
             let reserve = memtable + memtable / 4 + self.profile.wal.segment_bytes;
             let host = &mut self.hosts[number];
             host.wal_options = WalOptions { owner: host.incarnation.0, ..self.profile.wal.clone() };
-            host.tables = ModelTables::on(host.disk.clone(), reserve);
+            host.tables = ModelTables::on(host.disk.clone(), ModelTables::options(reserve));
         }
     }
 
@@ -198,16 +197,16 @@ impl World<'_> {
     }
 
     /// Tables may be merged.
-    pub(super) fn queue_compaction(&mut self, number: usize, oldest: u64, dead: BTreeSet<u64>) {
+    pub(super) fn queue_compaction(&mut self, number: usize, retention: Retention) {
         let Some(helpers) = &mut self.hosts[number].helpers else { return };
-        helpers.upkeep.compact(oldest, dead);
+        helpers.upkeep.retain(retention);
         self.plan_upkeep(number);
     }
 
     /// Plans what is due next, after the time that it takes.
     fn plan_upkeep(&mut self, number: usize) {
         let host = &self.hosts[number];
-        let Some(due) = host.helpers.as_ref().and_then(|helpers| helpers.upkeep.due()) else {
+        let Some(due) = host.helpers.as_ref().map(|helpers| helpers.upkeep.due()) else {
             return;
         };
         let at = due.0.max(self.now) + self.helper_pause();
@@ -230,10 +229,27 @@ impl World<'_> {
         }
         helpers.upkeep_at = None;
         let worked = helpers.upkeep.work(&host.tables, &|| Mono(now));
-        for done in helpers.upkeep.done() {
-            self.upkeep_did(number, done);
+        let (tasks, done) = (helpers.upkeep.take_tasks(), helpers.upkeep.done());
+        let begun = tasks.len();
+        helpers.tasks.extend(tasks);
+        for _ in 0..begun {
+            let pause = 4 * self.helper_pause();
+            self.after(pause, Event::TaskEnds { host: number, life });
         }
+        done.into_iter().for_each(|done| self.upkeep_did(number, done));
         match worked {
+            Ok(()) => self.plan_upkeep(number),
+            Err(error) => self.refused_start(number, &error),
+        }
+    }
+
+    /// One of the tasks that run ends.
+    pub(super) fn end_task(&mut self, number: usize, life: u64) {
+        let (now, host) = (Mono(self.now), &mut self.hosts[number]);
+        let Some(helpers) = host.helpers.as_mut().filter(|_| host.life == life) else { return };
+        let task =
+            helpers.tasks.remove(self.random.disks.below(helpers.tasks.len() as u64) as usize);
+        match helpers.upkeep.finished(task.run(&host.tables, &|| now), now) {
             Ok(()) => self.plan_upkeep(number),
             Err(error) => self.refused_start(number, &error),
         }
@@ -245,6 +261,8 @@ impl World<'_> {
             Done::Unfit => self.hit(Mark::TablesFull),
             Done::Merged { fits: true, .. } => self.hit(Mark::Compacted),
             Done::Merged { fits: false, .. } => {}
+            Done::Debt(debt) => self.give(number, HostInput::Node(Input::Debt(debt))),
+            Done::Report(report) => self.give(number, HostInput::Node(Input::Tables(report))),
             Done::Lent(bytes) => {
                 self.hit(Mark::ReserveLent);
                 self.say(format!("n{} lends {bytes} bytes of its reserve", number + 1));

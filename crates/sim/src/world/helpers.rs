@@ -6,10 +6,7 @@ use node::{Room, RoomCounts};
 use state::kv::Op;
 use std::collections::{BTreeMap, VecDeque};
 use storage::engine::FlushJob;
-use storage::tables::upkeep::Upkeep;
-
-/// What a table takes besides its rows.
-pub const TABLE_BYTES: u64 = storage::tables::RUN_BYTES;
+use storage::tables::upkeep::{Task, Upkeep};
 
 /// How many disks are full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +19,8 @@ pub enum FullDisks {
 /// What is done for a process beside its node's thread.
 pub struct Helpers {
     pub upkeep: Upkeep,
+    /// What runs on the upkeep's other threads. Each does all of its work when it ends.
+    pub tasks: Vec<Task>,
     /// Flushes that wait until a ticket is durable.
     pub waiting: VecDeque<(u64, FlushJob)>,
     pub log_room: Room,
@@ -40,7 +39,8 @@ pub struct Helpers {
 impl Helpers {
     pub fn new(now: u64) -> Helpers {
         Helpers {
-            upkeep: Upkeep::new(Mono(now), TABLE_BYTES),
+            upkeep: Upkeep::new(Mono(now), 2),
+            tasks: Vec::new(),
             waiting: VecDeque::new(),
             log_room: Room::Ample,
             tables_room: Room::Ample,

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use storage::disk::{Crash, SimDisk};
 use storage::engine::FlushJob;
-use storage::tables::{ModelTables, Prepared, RangeLimit, Tables};
+use storage::tables::{ModelTables, Prepared, RangeLimit, Retention, Tables, Urgency};
 use storage::wal::queue::{WriteQueue, Written};
 use storage::wal::{Position, Tickets, Wal, WalError, WalOptions};
 
@@ -84,7 +84,7 @@ pub struct Host {
     pub slow: (u64, u64),
     pub flushing: Option<(u64, Prepared)>,
     pub fetching: BTreeMap<FetchId, Fetch>,
-    pub compacting: Option<(u64, Vec<u64>)>,
+    pub compacting: Option<Retention>,
     pub segments: Option<SegmentsThread>,
     /// What looks after log and tables where disks become full.
     pub helpers: Option<Box<Helpers>>,
@@ -264,6 +264,7 @@ impl World<'_> {
             }
             Err(error) => return self.refused_start(number, &error),
         };
+        host.tables = host.tables.reopened();
         let generation = host.tables.generation();
         let everything = RangeLimit { rows: usize::MAX, bytes: usize::MAX };
         let rows = match host.tables.range(&Boot::system_range(), generation, everything) {
@@ -446,7 +447,7 @@ impl World<'_> {
             Effect::Segments(job) => self.queue_segments(number, job),
             Effect::Fetch(id, fetch) => self.fetch(number, id, fetch),
             Effect::Flush(job) => self.flush(number, job),
-            Effect::Compact { oldest, dead } => self.plan_compaction(number, oldest, dead),
+            Effect::Retain(retention) => self.plan_compaction(number, retention),
             Effect::Peers(peers) => {
                 let wanted = peers.keys().map(|node| node.0 as usize - 1).collect();
                 self.set_peers(number, wanted);
@@ -548,7 +549,7 @@ impl World<'_> {
         }
         let Some((id, prepared)) = host.flushing.take() else { return };
         if self.mutant == Some(Mutant::LosesTable) {
-            host.older_tables = Some(host.tables.image());
+            host.older_tables = Some(host.tables.reopened());
         }
         let generation = host.tables.publish(prepared).expect("the tables have room");
         self.flush_shadow(number, generation);
@@ -601,13 +602,13 @@ impl World<'_> {
         }
     }
 
-    fn plan_compaction(&mut self, number: usize, oldest: u64, dead: Vec<u64>) {
+    fn plan_compaction(&mut self, number: usize, retention: Retention) {
         if self.hosts[number].helpers.is_some() {
-            return self.queue_compaction(number, oldest, dead.into_iter().collect());
+            return self.queue_compaction(number, retention);
         }
         let pause = self.helper_pause();
         let host = &mut self.hosts[number];
-        let idle = host.compacting.replace((oldest, dead)).is_none();
+        let idle = host.compacting.replace(retention).is_none();
         let life = host.life;
         if idle {
             self.after(pause, Event::Compact { host: number, life });
@@ -619,11 +620,12 @@ impl World<'_> {
         if host.life != life {
             return;
         }
-        let Some((oldest, dead)) = host.compacting.take() else { return };
-        let dead = dead.into_iter().collect();
-        match host.tables.compact(oldest, &dead) {
-            Ok(_) => {
-                self.compact_shadow(number, oldest, &dead);
+        let Some(retention) = host.compacting.take() else { return };
+        // Mostly as under load, which leaves several runs and some garbage.
+        let urgency = if retention.from.is_multiple_of(8) { Urgency::Purge } else { Urgency::Busy };
+        match host.tables.compact(&retention, urgency) {
+            Ok(()) => {
+                self.compact_shadow(number, &retention, urgency);
                 self.hit(Mark::Compacted);
             }
             Err(error) => self.refused_start(number, &error),

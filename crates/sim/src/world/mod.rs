@@ -137,6 +137,11 @@ enum Event {
         host: usize,
         life: u64,
     },
+    /// A merge of such tables ends.
+    TaskEnds {
+        host: usize,
+        life: u64,
+    },
     /// Tables on such a disk are looked after.
     Upkeep {
         host: usize,
@@ -639,6 +644,7 @@ impl<'a> World<'a> {
             Event::Fetched { host, life, id } => self.fetched(host, life, id),
             Event::Compact { host, life } => self.compact(host, life),
             Event::LogWork { host, life } => self.work_on_log(host, life),
+            Event::TaskEnds { host, life } => self.end_task(host, life),
             Event::Upkeep { host, life } => self.work_on_tables(host, life),
             Event::RoomBack { fault } => self.bring_room(Some(fault)),
             Event::Dial { link, life } => self.dial(link, life),

@@ -16,7 +16,7 @@ use crate::violation::Checker;
 use base::{Bytes, Key, KeyRange};
 use node::{Boot, Fetch, Fetched};
 use std::collections::{BTreeMap, BTreeSet};
-use storage::tables::{RangeLimit, RangeSlice, Tables, TablesError, data_id};
+use storage::tables::{RangeLimit, RangeSlice, Retention, Tables, TablesError, Urgency, data_id};
 
 /// Real tables for the hosts of one world.
 pub trait RealTables {
@@ -36,9 +36,6 @@ pub struct ShadowTables {
     run: Vec<(Key, Option<Bytes>)>,
     dead: BTreeSet<u64>,
 }
-
-/// Pieces of merging after which there must be an end to it.
-const PIECES_MAX: usize = 10_000;
 
 impl ShadowTables {
     /// Its real generation that holds what the model's has.
@@ -74,19 +71,21 @@ impl ShadowTables {
         Ok(())
     }
 
-    fn compact(&mut self, oldest: u64, dead: &BTreeSet<u64>) -> Result<(), TablesError> {
-        self.dead.extend(dead);
-        let Some(tables) = &self.tables else { return Ok(()) };
-        let kept = self.generations.range(..=oldest).next_back();
-        let Some((kept, real)) = kept.or(self.generations.first_key_value()) else { return Ok(()) };
-        let (kept, real) = (*kept, *real);
-        for _ in 0..PIECES_MAX {
-            if !tables.compact(real, dead)?.more && !tables.purge()? {
-                self.generations = self.generations.split_off(&kept);
-                return Ok(());
-            }
-        }
-        panic!("merging comes to no end");
+    fn compact(&mut self, retention: &Retention, urgency: Urgency) -> Result<(), TablesError> {
+        self.dead.extend(&retention.dead);
+        let (Some(tables), Some(from)) = (&self.tables, self.real(retention.from)) else {
+            return Ok(());
+        };
+        let older = retention
+            .older
+            .iter()
+            .filter_map(|(it, ranges)| Some((self.real(*it)?, ranges.clone())));
+        tables.compact(
+            &Retention { from, older: older.collect(), dead: retention.dead.clone() },
+            urgency,
+        )?;
+        self.generations.retain(|it, _| *it >= retention.from || retention.older.contains_key(it));
+        Ok(())
     }
 
     fn is_dead(&self, key: &[u8]) -> bool {
@@ -169,9 +168,14 @@ impl World<'_> {
     }
 
     /// The model merged; then both hold the same rows, but for dead ones.
-    pub(super) fn compact_shadow(&mut self, number: usize, oldest: u64, dead: &BTreeSet<u64>) {
+    pub(super) fn compact_shadow(
+        &mut self,
+        number: usize,
+        retention: &Retention,
+        urgency: Urgency,
+    ) {
         let host = &mut self.hosts[number];
-        let merged = host.shadow.compact(oldest, dead);
+        let merged = host.shadow.compact(retention, urgency);
         let ShadowTables { tables: Some(real), generations, .. } = &host.shadow else { return };
         let Some((model, at)) = generations.last_key_value() else { return };
         let both = merged.and_then(|()| Ok((all(&host.tables, *model)?, all(&**real, *at)?)));

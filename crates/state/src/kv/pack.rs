@@ -886,6 +886,11 @@ impl SnapshotStep {
                     out.varint(*count);
                 }
             }
+            SnapshotStep::Done { shard, until } => {
+                out.u8(7);
+                out.u64(shard.0);
+                out.blob(until);
+            }
             SnapshotStep::Keep => out.u8(4),
             SnapshotStep::End => out.u8(5),
         }
@@ -904,6 +909,7 @@ impl SnapshotStep {
             }
             4 => SnapshotStep::Keep,
             5 => SnapshotStep::End,
+            7 => SnapshotStep::Done { shard: ShardId(reader.u64()?), until: reader.blob()? },
             seen => return Err(DecodeError::unknown("step of a moment", seen)),
         })
     }

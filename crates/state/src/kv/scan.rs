@@ -114,6 +114,13 @@ pub enum SnapshotStep {
         /// Not all of its elements, but from this one on, so many.
         slice: Option<(u64, u64)>,
     },
+    /// Some keys of a bucket will not be read again, so their files may go. It is of version 0.4.
+    Done {
+        /// The shard that has them.
+        shard: ShardId,
+        /// Those before this place; empty: all.
+        until: Bytes,
+    },
     /// Somebody goes on reading. Answers how many shards' views are here.
     Keep,
     /// Nobody does.

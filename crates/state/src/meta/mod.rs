@@ -31,6 +31,7 @@ mod pack;
 mod pack_index;
 mod replicas;
 mod sharded;
+mod successors;
 
 pub use buckets::{BucketRecord, Members, REPLICAS_MAX};
 pub use caches::CACHE_BYTES_MIN;
@@ -42,6 +43,7 @@ pub use index::{
 };
 pub use replicas::{DEFAULT_REPLICAS, Replicated, Scope};
 pub use sharded::{GIVEN_FIRST, SHARDS_MAX, SPLIT_BYTES, ShardedRecord, SpanRecord};
+pub use successors::{succeeds, successor};
 
 use crate::changes::{Change, Changes, RowKey, Space};
 use crate::keyspace::cache::CacheLimit;
@@ -479,8 +481,8 @@ impl ClusterMap {
     /// Whether a replica lived in a data directory that was replaced, and so is gone for good.
     /// Founders' replicas have their node's number, all later ones the directory's incarnation.
     pub fn is_gone(&self, replica: ReplicaId, node: NodeId) -> bool {
-        let founder = replica.0 == node.0;
-        let here = |incarnation: Incarnation| founder || incarnation.0 == replica.0;
+        let comes_from = |first| replica == ReplicaId(first) || succeeds(replica, ReplicaId(first));
+        let here = |incarnation: Incarnation| comes_from(node.0) || comes_from(incarnation.0);
         self.dead.iter().any(|(dead, incarnation)| *dead == node && here(*incarnation))
     }
 

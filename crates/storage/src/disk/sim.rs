@@ -308,6 +308,12 @@ impl SimDisk {
         self.state().used()
     }
 
+    /// Bytes that nothing takes, if the disk has an end.
+    pub fn free(&self) -> Option<u64> {
+        let state = self.state();
+        Some(state.capacity?.saturating_sub(state.used() + state.beside))
+    }
+
     /// Bytes that something takes which is on this disk and not among its files.
     pub fn beside(&self) -> u64 {
         self.state().beside

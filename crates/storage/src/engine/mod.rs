@@ -105,11 +105,6 @@ fn owned(value: Option<Bytes>) -> Option<Bytes> {
     })
 }
 
-/// What a row's only version takes of a memtable.
-pub fn version_bytes(key: usize, value: usize) -> usize {
-    memtable::VERSION_BYTES + key + value
-}
-
 /// An open read view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ViewId(pub u64);
@@ -439,6 +434,13 @@ impl Engine {
         let views = self.views.values().map(|view| view.generation);
         let fetches = self.fetches.values().map(|fetch| fetch.generation);
         views.chain(fetches).min().unwrap_or(self.generation).min(self.generation)
+    }
+
+    /// The generations before the newest that are still read, each with its view unless a fetch reads it.
+    pub fn older_readers(&self) -> impl Iterator<Item = (u64, Option<ViewId>)> {
+        let views = self.views.iter().map(|(id, view)| (view.generation, Some(*id)));
+        let fetches = self.fetches.values().map(|fetch| (fetch.generation, None));
+        views.chain(fetches).filter(|(generation, _)| *generation < self.generation)
     }
 
     /// Begins a fetch of the latest rows of `keys`, to be read from the returned generation.

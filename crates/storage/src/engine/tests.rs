@@ -1,7 +1,7 @@
 //! The engine over model tables, against the history of a map.
 
 use super::*;
-use crate::tables::{Direction, ModelTables, Prepared, RangeLimit, Tables};
+use crate::tables::{Direction, ModelTables, Prepared, RangeLimit, Retention, Tables, Urgency};
 use base::Random;
 
 type Map = BTreeMap<Key, Bytes>;
@@ -72,7 +72,9 @@ impl World {
             10 => self.begin_fetch(),
             11 | 12 => self.go_on_with_fetch(),
             13 => {
-                self.tables.compact(self.engine.oldest_generation(), &Default::default()).unwrap();
+                let retention =
+                    Retention::since(self.engine.oldest_generation(), Default::default());
+                self.tables.compact(&retention, Urgency::Idle).unwrap();
             }
             14 | 15 => self.check_latest(),
             16 | 17 => self.check_view(),
@@ -362,7 +364,7 @@ fn a_view_that_stays_open_keeps_no_memtable_that_began_after_it() {
 
 #[test]
 fn what_was_written_last_is_read_from_memory_though_it_became_a_table() {
-    let cache_bytes = 2 * (version_bytes(1, 1) + 1);
+    let cache_bytes = 2 * (memtable::VERSION_BYTES + 3);
     let mut engine = Engine::new(EngineOptions { cache_bytes, ..EngineOptions::default() }, 0);
     for (generation, key) in [(1, "a"), (2, "b")] {
         engine.write([row(key, "v")]);

@@ -1,182 +1,137 @@
-//! Reads and writes the manifest, which lists the table files by level and run.
+//! Encodes and decodes the manifest, which lists the table files by run.
 //!
-//! The format is that of `lsm-tree`, which keeps its own reader and writer private. The file `current`
-//! has the number and the checksum of the manifest, and the manifest is the file `v<number>`. One of
-//! its sections lists the files, in little-endian numbers:
+//! The format is that of `lsm-tree`, so that release 0.3.0 opens our tables and we open those of every
+//! release. It is an archive of named sections. One of them lists the files, in little-endian numbers:
 //!
 //! ```text
 //! levels (u8), and for each:  runs (u8), and for each:  files (u32), and for each:
 //!     id (u64) | 0 | checksum (u128) | sequence number (u64)
 //! ```
 //!
+//! The library needs seven levels, with one run in each below the first. So the six oldest runs get a
+//! level each, and all others are in the first. We add a section with the files' summaries, which the
+//! library ignores.
+//!
 //! The library does not check that a level's number of runs fits into its byte. Release 0.3.0 let the
 //! first level grow beyond that on a full disk, so its true number is the stored one plus a multiple
-//! of 256. The library deletes every file that a manifest omits, so the reader never guesses: exactly
-//! one such number must consume the section and name only files that exist.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+//! of 256. Files that a manifest omits are deleted, so the reader never guesses: exactly one such
+//! number must consume the section and name only files that exist.
 
-use super::{TablesError, io_error};
+use super::file::Listed;
+use super::summary::Summary;
+use super::version::Version;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
-use std::collections::BTreeSet;
-use std::fs;
-use std::io::{self, Cursor, Write};
-use std::path::{Path, PathBuf};
-use xxhash_rust::xxh3::xxh3_128;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{Cursor, Write};
 
-/// The most runs that a manifest can state for a level.
-pub(super) const RUNS_MAX: usize = u8::MAX as usize;
-/// The file that names the manifest.
-pub(super) const CURRENT: &str = "current";
-/// The folder of the table files, and the manifest's section that lists them.
-pub(super) const TABLES: &str = "tables";
+const LEVELS: usize = 7;
+/// The most runs that a manifest can list.
+pub(super) const RUNS_MAX: usize = u8::MAX as usize + LEVELS - 1;
 /// Says that the checksum beside it is XXH3.
-const XXH3: u8 = 0;
+pub(super) const XXH3: u8 = 0;
+const FILES: &str = "tables";
+const SUMMARIES: &str = "underpin_summaries";
 
-/// A table file, as the manifest lists it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Listed {
-    pub id: u64,
-    pub checksum: u128,
-    /// It is added to the sequence number of each row in the file.
-    pub sequence: u64,
+/// The sections that never change. The library's blob files are not used.
+const CONSTANT_SECTIONS: [(&str, &[u8]); 7] = [
+    ("format_version", &[3]),
+    ("crate_version", b"3.1.10"),
+    ("tree_type", &[0]),
+    ("level_count", &[LEVELS as u8]),
+    ("filter_hash_type", &[XXH3]),
+    ("blob_files", &[0; 4]),
+    ("blob_gc_stats", &[0; 4]),
+];
+
+type Runs = Vec<Vec<Listed>>;
+
+/// What a manifest says.
+#[derive(Debug, Default)]
+pub(super) struct Manifest {
+    /// The newest first.
+    pub runs: Runs,
+    /// By the ids of their files. An earlier release writes none.
+    pub summaries: BTreeMap<u64, Summary>,
 }
 
-/// The runs of a level, the newest first. The files of a run are sorted and do not overlap.
-pub(super) type Level = Vec<Vec<Listed>>;
-
-/// One version of the tables.
+/// Why a manifest cannot be used.
 #[derive(Debug)]
-pub(super) struct Manifest {
-    number: u64,
-    /// Never empty. The first level has the fresh runs.
-    pub levels: Vec<Level>,
-    /// The names and contents of all sections, as they were read.
-    sections: Vec<(Vec<u8>, Bytes)>,
+pub(super) enum Unreadable {
+    /// The file with this id is listed, and does not exist.
+    Missing(u64),
+    /// This was seen in place of one list of files.
+    Malformed(String),
 }
 
 impl Manifest {
-    /// Reads and verifies the manifest that `current` names.
-    pub fn read(path: &Path) -> Result<Manifest, TablesError> {
-        let (number, expected) = current(path)?;
-        let file = path.join(format!("v{number}"));
-        let content = read(&file, "the manifest that \"current\" names")?;
-        let seen = xxh3_128(&content);
-        if seen != expected {
-            return Err(corrupt(
-                &file,
-                format!("checksum {expected:032x}"),
-                format!("{seen:032x}"),
-            ));
-        }
-        let sections = sections(&content).ok_or_else(|| corrupt(&file, "sections", "others"))?;
-        let list = sections.iter().find(|(name, _)| name == TABLES.as_bytes());
-        let mut readings = list.map(|(_, list)| readings(list.clone())).unwrap_or_default();
-        let (stored, mut missing) = (stored_ids(path)?, None);
-        readings.retain(|levels| {
-            let lacking = levels.iter().flatten().flatten().find(|it| !stored.contains(&it.id));
-            missing = missing.or(lacking.map(|it| it.id));
+    /// `stored` has the ids of the files that exist.
+    pub fn decode(content: &Bytes, stored: &BTreeSet<u64>) -> Result<Manifest, Unreadable> {
+        let malformed = |seen: &dyn ToString| Unreadable::Malformed(seen.to_string());
+        let archive = sfa::Reader::from_reader(&mut Cursor::new(content));
+        let archive = archive.map_err(|error| malformed(&error))?;
+        let section = |name: &str| {
+            let entry = archive.toc().section(name.as_bytes())?;
+            let bytes = content.get(entry.pos() as usize..)?.get(..entry.len() as usize)?;
+            Some(Reader::new(content.slice_ref(bytes)))
+        };
+        let (mut readings, mut missing) = (section(FILES).map(readings).unwrap_or_default(), None);
+        readings.retain(|runs| {
+            let lacking = runs.iter().flatten().find(|file| !stored.contains(&file.id));
+            missing = missing.or(lacking.map(|file| file.id));
             lacking.is_none()
         });
-        match (readings.len(), missing) {
-            (1, _) => Ok(Manifest { number, levels: readings.remove(0), sections }),
-            (0, Some(id)) => {
-                Err(corrupt(&table_path(path, id), "a table that the manifest lists", "no file"))
+        let runs = match (readings.len(), missing) {
+            (1, _) => readings.remove(0),
+            (0, Some(id)) => return Err(Unreadable::Missing(id)),
+            (count, _) => return Err(malformed(&format!("{count} that fit"))),
+        };
+        let summaries = section(SUMMARIES).map(decode_summaries).transpose();
+        let summaries = summaries.map_err(|error| malformed(&error))?.unwrap_or_default();
+        Ok(Manifest { runs, summaries })
+    }
+
+    pub fn encode(version: &Version) -> Bytes {
+        let (files, summaries) = (encode_files(version), encode_summaries(version));
+        let sections =
+            CONSTANT_SECTIONS.into_iter().chain([(FILES, &*files), (SUMMARIES, &*summaries)]);
+        let write = || -> Result<_, sfa::Error> {
+            let mut archive = sfa::Writer::from_writer(Cursor::new(Vec::new()));
+            for (name, content) in sections {
+                archive.start(name)?;
+                archive.write_all(content)?;
             }
-            (count, _) => Err(corrupt(&file, "one list of tables", format!("{count} that fit"))),
-        }
-    }
-
-    /// Writes it under the next number, and makes that the current one, durably. After an error, only
-    /// [`current`] tells which one is.
-    pub fn publish(self, path: &Path) -> Result<(), lsm_tree::Error> {
-        let mut writer = sfa::Writer::from_writer(Cursor::new(Vec::new()));
-        let list = encode(&self.levels);
-        for (name, content) in &self.sections {
-            writer.start(name.clone())?;
-            writer.write_all(if name == TABLES.as_bytes() { &list } else { content })?;
-        }
-        let (number, content) = (self.number + 1, writer.into_inner()?.into_inner());
-        let mut file = fs::File::create(path.join(format!("v{number}")))?;
-        file.write_all(&content)?;
-        file.sync_all()?;
-        lsm_tree::file::fsync_directory(path)?;
-        let mut pointer = Writer::new();
-        pointer.u64(number);
-        pointer.u128(xxh3_128(&content));
-        pointer.u8(XXH3);
-        Ok(lsm_tree::file::rewrite_atomic(&path.join(CURRENT), &pointer.finish())?)
+            archive.into_inner()
+        };
+        write().expect("memory takes every write").into_inner().into()
     }
 }
 
-/// The number and the checksum of the manifest that the next start would open.
-pub(super) fn current(path: &Path) -> Result<(u64, u128), TablesError> {
-    let file = path.join(CURRENT);
-    let pointer = read(&file, "the tables of this directory")?;
-    let mut reader = Reader::new(pointer.clone());
-    let fields = reader.u64().and_then(|number| Ok((number, reader.u128()?)));
-    fields.map_err(|_| corrupt(&file, "24 bytes", format!("{} bytes", pointer.len())))
-}
-
-/// The ids of all table files on the disk, listed or not.
-pub(super) fn stored_ids(path: &Path) -> Result<BTreeSet<u64>, TablesError> {
-    let folder = path.join(TABLES);
-    let files = fs::read_dir(&folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let files = files.map_err(|error| io_error(format!("listing {}", folder.display()), &error))?;
-    Ok(files.iter().filter_map(|file| file.file_name().to_str()?.parse().ok()).collect())
-}
-
-/// Where the table file with this id lies.
-pub(super) fn table_path(path: &Path, id: u64) -> PathBuf {
-    path.join(TABLES).join(id.to_string())
-}
-
-fn read(file: &Path, expected: &str) -> Result<Bytes, TablesError> {
-    fs::read(file).map(Bytes::from).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => corrupt(file, expected, "no file"),
-        _ => io_error(format!("reading {}", file.display()), &error),
-    })
-}
-
-fn corrupt(file: &Path, expected: impl Into<String>, seen: impl Into<String>) -> TablesError {
-    let (path, expected, seen) = (file.display().to_string(), expected.into(), seen.into());
-    TablesError::Corrupt { path, offset: None, expected, seen }
-}
-
-fn sections(content: &Bytes) -> Option<Vec<(Vec<u8>, Bytes)>> {
-    let archive = sfa::Reader::from_reader(&mut Cursor::new(content)).ok()?;
-    let section = |entry: &sfa::TocEntry| {
-        let bytes = content.get(entry.pos() as usize..)?.get(..entry.len() as usize)?;
-        Some((entry.name().to_vec(), content.slice_ref(bytes)))
-    };
-    archive.toc().iter().map(section).collect()
-}
-
-/// The levels, for each number of fresh runs with which the list ends where its section does.
-fn readings(list: Bytes) -> Vec<Vec<Level>> {
-    let (mut reader, mut readings) = (Reader::new(list), Vec::new());
+/// The runs, for each number of them in the first level with which the list ends where its section does.
+fn readings(mut reader: Reader) -> Vec<Runs> {
+    let mut readings = Vec::new();
     let (Ok(levels @ 1..), Ok(stored)) = (reader.u8(), reader.u8()) else { return readings };
-    let (mut fresh, mut more) = (Level::new(), usize::from(stored));
+    let (mut first, mut more) = (Runs::new(), usize::from(stored));
     while let Ok(runs) = decode_runs(&mut reader, more) {
-        fresh.extend(runs);
+        first.extend(runs);
         if let Ok(lower) = decode_lower(reader.clone(), levels - 1) {
-            readings.push([vec![fresh.clone()], lower].concat());
+            readings.push([first.clone(), lower].concat());
         }
-        more = RUNS_MAX + 1;
+        more = usize::from(u8::MAX) + 1;
     }
     readings
 }
 
-fn decode_lower(mut reader: Reader, levels: u8) -> Result<Vec<Level>, DecodeError> {
-    let level = |_| {
-        let runs = reader.u8()?;
-        decode_runs(&mut reader, runs.into())
-    };
-    let lower = (0..levels).map(level).collect::<Result<_, _>>()?;
-    reader.end().map(|()| lower)
+fn decode_lower(mut reader: Reader, levels: u8) -> Result<Runs, DecodeError> {
+    let mut runs = Runs::new();
+    for _ in 0..levels {
+        let count = reader.u8()?;
+        runs.extend(decode_runs(&mut reader, count.into())?);
+    }
+    reader.end().map(|()| runs)
 }
 
-fn decode_runs(reader: &mut Reader, runs: usize) -> Result<Level, DecodeError> {
+fn decode_runs(reader: &mut Reader, runs: usize) -> Result<Runs, DecodeError> {
     let run = |_| match reader.u32()? {
         0 => Err(DecodeError::Invalid("empty run")),
         files => (0..files).map(|_| decode_file(reader)).collect(),
@@ -191,20 +146,39 @@ fn decode_file(reader: &mut Reader) -> Result<Listed, DecodeError> {
     }
 }
 
-fn encode(levels: &[Level]) -> Bytes {
+fn decode_summaries(mut reader: Reader) -> Result<BTreeMap<u64, Summary>, DecodeError> {
+    let mut summaries = BTreeMap::new();
+    while reader.left() > 0 {
+        summaries.insert(reader.varint()?, Summary::decode(&mut reader)?);
+    }
+    Ok(summaries)
+}
+
+fn encode_files(version: &Version) -> Bytes {
+    let (first, lower) = version.runs.split_at(version.runs.len().saturating_sub(LEVELS - 1));
+    let empty = std::iter::repeat_n(&lower[..0], LEVELS - 1 - lower.len());
     let mut out = Writer::new();
-    out.u8(levels.len().try_into().expect("their number was read from a byte"));
-    for level in levels {
-        out.u8(level.len().try_into().expect("a level's runs are folded until they fit a byte"));
+    out.u8(LEVELS as u8);
+    for level in [first].into_iter().chain(empty).chain(lower.chunks(1)) {
+        out.u8(level.len().try_into().expect("no flush adds more runs than a manifest can list"));
         for run in level {
-            out.u32(run.len().try_into().expect("a run has few files"));
-            for file in run {
-                out.u64(file.id);
+            out.u32(run.files.len().try_into().expect("a run has few files"));
+            for file in &run.files {
+                out.u64(file.listed.id);
                 out.u8(XXH3);
-                out.u128(file.checksum);
-                out.u64(file.sequence);
+                out.u128(file.listed.checksum);
+                out.u64(file.listed.sequence);
             }
         }
+    }
+    out.finish()
+}
+
+fn encode_summaries(version: &Version) -> Bytes {
+    let mut out = Writer::new();
+    for file in version.files().filter(|file| !file.summary.is_guess) {
+        out.varint(file.id());
+        file.summary.encode(&mut out);
     }
     out.finish()
 }

@@ -1,43 +1,61 @@
 //! Rows on disk: sorted runs, merged in the background.
 //!
-//! The rest of the product knows tables by the small trait [`Tables`] only. [`LsmTables`] keeps them
-//! on disk with the `lsm-tree` crate; [`ModelTables`] keeps them in memory, with the same contract
-//! after a crash, for the simulator and as the model that the real one is tested against.
+//! The rest of the product knows the tables by the trait [`Tables`]. [`LsmTables`] keeps their files
+//! in a folder, and [`ModelTables`] keeps them in memory. All else is the same for both, so the
+//! simulator runs the code that ships.
+//!
+//! | file | what it is about |
+//! | --- | --- |
+//! | `file`, `summary`, `version` | a file, what it holds of each data id, and the stack of sorted runs |
+//! | `store`, `merged` | the versions that may be read, reads, and the publishing of changes |
+//! | `planner` | which files to merge next |
+//! | `output`, `merge` | how flushes and merges write their files |
+//! | `upkeep`, `space`, `scrub` | when all that is done, the disk's space, and the search for damage |
+//! | `manifest`, `medium`, `lsm`, `model` | how the files are listed, and where they are kept |
 //!
 //! The contract:
 //!
 //! - A run goes in whole, or after a crash not at all; once [`Tables::ingest`] has returned it is
 //!   durable. Each run is one *generation*, numbered upwards.
-//! - A read names a generation and sees exactly the runs up to it, until [`Tables::compact`] was
-//!   told that no older one than another is read any more.
-//! - Row keys begin with a data id, eight bytes big-endian. Rows of a dead id are dropped whenever
-//!   their file is rewritten; nobody may read them any more.
+//! - A read names a generation and sees exactly the runs up to it, until a [`Retention`] gives it up.
+//! - Row keys begin with a data id, eight bytes big-endian. Rows of a dead id may go at any time;
+//!   nobody may read them any more.
 
-mod blocks;
-mod emptied;
-mod fold;
+#[cfg(test)]
+mod driver;
+mod file;
 #[cfg(test)]
 mod full;
-mod garbage;
 mod lsm;
 mod manifest;
+mod medium;
+mod merge;
+mod merged;
 mod model;
-mod purge;
-mod reclaim;
-mod reserve;
-mod runs;
+mod output;
+mod planner;
+mod scrub;
+#[cfg(test)]
+mod simulation;
+mod space;
+mod store;
+mod summary;
 #[cfg(test)]
 mod tests;
 pub mod upkeep;
-mod writeback;
+mod version;
 
-pub use lsm::{LsmOptions, LsmTables};
-pub use model::{ModelTables, Prepared, RUN_BYTES};
+pub use lsm::LsmTables;
+pub use model::{ModelTables, Prepared};
+pub use planner::{Job, Urgency};
+pub use store::Store;
 
 use crate::disk::is_full;
 use base::{Key, KeyRange};
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use planner::Situation;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use std::{fmt, io};
 
 /// Bytes of the data id that each row key begins with.
@@ -112,24 +130,55 @@ pub struct RangeSlice {
     pub tombstones: u64,
 }
 
-/// What a compaction did.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Compacted {
-    /// Whether there is more to do right away.
-    pub more: bool,
-    /// Dead ids of which no row is left: they need not be named again.
-    pub gone: BTreeSet<u64>,
+/// How the tables are kept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TablesOptions {
+    /// Bytes of the cache of blocks; default 32 MiB, as hot rows are in the engine's row cache.
+    pub cache_bytes: u64,
+    /// The size of the largest files, from which all other sizes of files and merges follow; default
+    /// 64 MiB.
+    pub file_bytes_max: u64,
+    /// Bytes kept for a full disk: for a memtable that must be written out, and for the log if it
+    /// can't go on before that. Default 48 MiB, a memtable and a segment. Large tables keep more, for
+    /// a merge, unless this is zero.
+    pub reserve_bytes: u64,
+    /// Whether the blocks of new files are compressed with LZ4; default no.
+    pub compresses: bool,
+    /// How many files stay open for reads; default 256.
+    pub open_files_max: usize,
+    /// The scrubber reads every file once in this time, if the tables are small enough; default a day.
+    pub scrub_period: Duration,
 }
 
-/// How the room that is kept for a full disk stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reserved {
-    /// All of it is there.
-    Whole,
-    /// Some of it is: another call makes it more.
-    Growing,
-    /// There is no room for more of it, or none for merges beside it.
-    Short,
+impl Default for TablesOptions {
+    fn default() -> TablesOptions {
+        TablesOptions {
+            cache_bytes: 32 << 20,
+            file_bytes_max: 64 << 20,
+            reserve_bytes: 48 << 20,
+            compresses: false,
+            open_files_max: 256,
+            scrub_period: Duration::from_secs(24 * 3_600),
+        }
+    }
+}
+
+/// What a node still reads of its tables.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// All of this generation, and of the later ones.
+    pub from: u64,
+    /// These keys of some older generations.
+    pub older: BTreeMap<u64, Vec<KeyRange>>,
+    /// No rows of these data ids.
+    pub dead: BTreeSet<u64>,
+}
+
+impl Retention {
+    /// All of a generation and of the later ones, except for the rows of the dead ids.
+    pub fn since(from: u64, dead: BTreeSet<u64>) -> Retention {
+        Retention { from, older: BTreeMap::new(), dead }
+    }
 }
 
 /// The tables in numbers.
@@ -137,14 +186,18 @@ pub enum Reserved {
 pub struct TablesStats {
     /// Files.
     pub tables: usize,
-    /// Runs that were not merged with others yet; many of them make reads slow.
-    pub fresh_runs: usize,
-    /// Bytes on disk.
+    /// Sorted runs; many of them make reads slow.
+    pub runs: usize,
+    /// Bytes of the newest generation's files.
     pub disk_bytes: u64,
+    /// About how many of those merging everything would free.
+    pub garbage_bytes: u64,
     /// Rows, versions and deletions counted each.
     pub rows: u64,
-    /// Bytes of the cache of blocks.
-    pub cache_bytes: u64,
+    /// Bytes that flushes have written since the tables were opened.
+    pub flushed_bytes: u64,
+    /// The same of merges.
+    pub merged_bytes: u64,
 }
 
 /// Why the tables could not do something. Either way the node stops.
@@ -174,10 +227,13 @@ pub enum TablesError {
     NoSuchGeneration {
         /// The one asked for.
         asked: u64,
-        /// The oldest that can be read.
-        oldest: u64,
-        /// The newest.
-        newest: u64,
+        /// Those that can be read.
+        kept: Vec<u64>,
+    },
+    /// The read needs a file that its generation has given up.
+    Released {
+        /// The file's id.
+        file: u64,
     },
 }
 
@@ -196,10 +252,12 @@ impl fmt::Display for TablesError {
                      durable, so run \"underpin node rebuild\" on this node"
                 )
             }
-            TablesError::NoSuchGeneration { asked, oldest, newest } => write!(
-                f,
-                "a read of table generation {asked}, but those from {oldest} to {newest} are kept"
-            ),
+            TablesError::NoSuchGeneration { asked, kept } => {
+                write!(f, "a read of table generation {asked}, but only {kept:?} are kept")
+            }
+            TablesError::Released { file } => {
+                write!(f, "a read of table file {file}, which its readers have given up")
+            }
         }
     }
 }
@@ -219,12 +277,19 @@ fn io_error(doing: String, error: &io::Error) -> TablesError {
 
 /// Rows on disk; see the [module](self). Every call may take long: none is made on a node's thread.
 pub trait Tables: Send + Sync {
+    /// What does the work.
+    fn store(&self) -> &Store;
+
     /// Adds a run, durably and whole, and returns its generation. An empty run changes nothing but
     /// the number.
-    fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError>;
+    fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
+        self.store().ingest(run)
+    }
 
     /// The rows of `keys` as of `generation`.
-    fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError>;
+    fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
+        self.store().get(keys, generation)
+    }
 
     /// Hands the rows of `range` as of `generation` to `visit`, for as long as it wants more.
     fn scan(
@@ -233,7 +298,9 @@ pub trait Tables: Send + Sync {
         direction: Direction,
         generation: u64,
         visit: Visitor<'_>,
-    ) -> Result<(), TablesError>;
+    ) -> Result<(), TablesError> {
+        self.store().scan(range, direction, generation, visit)
+    }
 
     /// The first rows of `range` as of `generation`.
     fn range(
@@ -259,44 +326,37 @@ pub trait Tables: Send + Sync {
         Ok(slice)
     }
 
-    /// Does one piece of merging. Generations before `oldest` are read no more; rows of `dead` data
-    /// ids are dropped where their file is rewritten.
-    fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError>;
-
-    /// Does one piece of removing tombstones together with the rows that they delete, if that is
-    /// worth its cost. Call it when [`Tables::compact`] has nothing to do. Returns whether there is more.
-    fn purge(&self) -> Result<bool, TablesError> {
-        Ok(false)
+    /// Gives up what nobody reads any more.
+    fn retain(&self, retention: &Retention) {
+        self.store().retain(retention);
     }
 
-    /// Makes all tombstones worth a [purge](Tables::purge) once the next run is in.
-    fn request_purge(&self) {}
-
-    /// Gives up to `bytes` of what is kept for a full disk back to it, for whatever is done next;
-    /// how many these were. Until the reserve is whole again, merging does what frees most.
-    fn lend(&self, bytes: u64) -> Result<u64, TablesError> {
-        let _ = bytes;
-        Ok(0)
+    /// Carries out a job of the planner. Jobs may run beside each other, and beside a flush.
+    fn merge(&self, job: &Job) -> Result<(), TablesError> {
+        self.store().merge(job)
     }
 
-    /// Puts back a piece of what was lent.
-    fn tend(&self) -> Result<Reserved, TablesError> {
-        Ok(Reserved::Whole)
-    }
-
-    /// Whether the disk seems to have room for merges, and twice the room for the reserve.
-    fn has_ample_room(&self) -> bool {
-        false
-    }
-
-    /// Whether the disk seems to have room for the reserve, and half of what merges need.
-    fn has_half_headroom(&self) -> bool {
-        false
+    /// Does all that the planner finds to do, one job after the other. It is for drivers that have no
+    /// [`Upkeep`](upkeep::Upkeep).
+    fn compact(&self, retention: &Retention, urgency: Urgency) -> Result<(), TablesError> {
+        self.retain(retention);
+        let (store, dead) = (self.store(), self.store().dead());
+        let plan = || planner::plan(&store.newest().1, &Situation::alone(store, urgency, &dead));
+        while let Some(job) = plan() {
+            self.merge(&job)?;
+            drop(job);
+            store.sweep();
+        }
+        Ok(())
     }
 
     /// The newest generation; zero says that there are no rows.
-    fn generation(&self) -> u64;
+    fn generation(&self) -> u64 {
+        self.store().newest().0
+    }
 
     /// The tables in numbers.
-    fn stats(&self) -> TablesStats;
+    fn stats(&self) -> TablesStats {
+        self.store().stats()
+    }
 }

@@ -1,56 +1,32 @@
-//! Tables in memory.
+//! Tables in memory, for the simulator and for tests.
 //!
-//! They may be put [on a disk](ModelTables::on) that has an end. Then they take room there as tables
-//! on a real one do, and keep a reserve: a run needs room for its rows, a merge for what it leaves
-//! before it gives anything back, piece by piece; only files of dead ids alone go without.
+//! Only the files are modelled. Versions, the planner, merges and the manifest are those of the real
+//! tables. They may be put [on a disk](ModelTables::on) of finite size, where their files and their
+//! reserve take space.
+//!
+//! They are stricter than the real ones in two ways, so that mistakes show at once. Rows of a dead
+//! data id are gone as soon as it is named, and one damaged row makes every merge fail.
 
-use super::{
-    Compacted, Direction, Reserved, Run, Tables, TablesError, TablesStats, Visitor, data_id,
-};
+use super::file::{Content, File, Listed, Row, Rows, id_of};
+use super::manifest::Manifest;
+use super::medium::{FileWriter, Medium, Unpublished};
+use super::summary::Summary;
+use super::version::Version;
+use super::{Direction, Job, Retention, Run, Store, Tables, TablesError, TablesOptions, Visitor};
 use crate::disk::SimDisk;
 use base::{Key, KeyRange};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// The contents of each row, newest first, with the generation each came with.
-type Rows = BTreeMap<Key, Vec<(u64, Option<Bytes>)>>;
+/// What a file takes besides its rows.
+const FILE_BYTES: u64 = 128;
 
-#[derive(Clone, Debug, Default)]
-struct State {
-    rows: Rows,
-    newest: u64,
-    oldest: u64,
-    full: bool,
-    place: Option<Place>,
-    /// Runs that were not merged yet, with what they left.
-    runs: u64,
-    /// A row whose bytes have changed at rest.
-    damaged: Option<Key>,
-}
-
-/// What a run takes besides its rows.
-pub const RUN_BYTES: u64 = 1 << 10;
-/// What a row takes besides its bytes.
-const ROW_BYTES: u64 = 16;
-/// A reserve grows to its size in so many pieces, and a piece of a merge takes as much.
-const PIECES: u64 = 4;
-
-/// Where tables take room.
-#[derive(Clone, Debug)]
-struct Place {
-    disk: SimDisk,
-    /// The reserve as it is, and as it should be.
-    reserve: u64,
-    wanted: u64,
-}
-
-/// Tables in memory. Clones are handles of the same tables, which outlive a simulated crash of
-/// their node; what was only prepared does not.
-#[derive(Clone, Debug, Default)]
+/// Tables in memory. Clones are handles of the same tables.
+#[derive(Clone)]
 pub struct ModelTables {
-    state: Arc<Mutex<State>>,
+    store: Arc<Store>,
+    memory: Arc<Memory>,
 }
 
 /// A run that is not published yet: dropping it is what a crash does.
@@ -59,16 +35,53 @@ pub struct Prepared {
     run: Vec<(Key, Option<Bytes>)>,
 }
 
+struct Memory(Mutex<State>);
+
+/// What outlives a crash.
+#[derive(Clone, Default)]
+struct State {
+    /// The finished files, each with its size.
+    files: BTreeMap<u64, (Arc<[Row]>, u64)>,
+    /// The published version. It is encoded when it is opened, and refers to no file's content.
+    published: Version,
+    disk: Option<SimDisk>,
+    reserve_bytes: u64,
+    dead: BTreeSet<u64>,
+    /// A row whose bytes have changed at rest.
+    damaged: Option<Key>,
+}
+
+impl std::fmt::Debug for ModelTables {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.stats().fmt(f)
+    }
+}
+
+impl Default for ModelTables {
+    fn default() -> ModelTables {
+        ModelTables::new()
+    }
+}
+
 impl ModelTables {
-    /// Empty tables.
+    /// Empty tables with small files and no reserve.
     pub fn new() -> ModelTables {
-        ModelTables::default()
+        ModelTables::open(State::default(), ModelTables::options(0))
     }
 
-    /// Empty tables on a disk, beside its files, with so many bytes in reserve once there was time.
-    pub fn on(disk: SimDisk, wanted: u64) -> ModelTables {
-        let place = Some(Place { disk, reserve: 0, wanted });
-        ModelTables { state: Arc::new(Mutex::new(State { place, ..State::default() })) }
+    /// Empty tables on a disk, beside its files.
+    pub fn on(disk: SimDisk, options: TablesOptions) -> ModelTables {
+        ModelTables::open(State { disk: Some(disk), ..State::default() }, options)
+    }
+
+    /// Options for files of a few KiB, and a reserve of this size.
+    pub fn options(reserve_bytes: u64) -> TablesOptions {
+        TablesOptions { file_bytes_max: 64 << 10, reserve_bytes, ..TablesOptions::default() }
+    }
+
+    /// What a start after a crash would open now. It goes its own way, but takes the same disk's space.
+    pub fn reopened(&self) -> ModelTables {
+        ModelTables::open(self.memory.state().clone(), self.store.options.clone())
     }
 
     /// Takes a run without publishing it.
@@ -78,129 +91,60 @@ impl ModelTables {
 
     /// Publishes a run at once and durably; returns its generation.
     pub fn publish(&self, prepared: Prepared) -> Result<u64, TablesError> {
-        let mut state = self.state();
-        if state.full {
-            return Err(TablesError::Full);
-        }
-        let ascending = prepared.run.windows(2).all(|pair| pair[0].0 < pair[1].0);
-        assert!(ascending, "a run is sorted and has each key once");
-        let rows = prepared.run.iter().map(|(key, value)| row_bytes(key, value.as_ref()));
-        let bytes = state.bytes() + RUN_BYTES + rows.sum::<u64>();
-        if !state.take(bytes) {
-            return Err(TablesError::Full);
-        }
-        state.runs += 1;
-        state.newest += 1;
-        let generation = state.newest;
-        for (key, value) in prepared.run {
-            state.rows.entry(key).or_default().insert(0, (generation, value));
-        }
-        Ok(generation)
+        self.ingest(&mut prepared.run.iter().map(|(key, value)| (key, value.as_ref())))
     }
 
-    /// Whether runs are refused from now on, as on a full disk.
-    pub fn set_full(&self, full: bool) {
-        self.state().full = full;
-    }
-
-    /// Changes a byte of the row at `share` of all, in 1/65536: whoever reads it, or merges it, is
-    /// told. Whether there is a row.
+    /// Changes a byte of the row at `share` of all, in 1/65536: whoever reads it, or merges, is told.
+    /// Returns whether there is a row.
     pub fn damage(&self, share: u16) -> bool {
-        let mut state = self.state();
-        let at = (state.rows.len() * usize::from(share)) >> 16;
-        state.damaged = state.rows.keys().nth(at).cloned();
+        let (version, all, mut state) =
+            (self.store.newest().1, KeyRange::all(), self.memory.state());
+        let keys = version.range(&all, Direction::Forward).flatten().map(|row| row.key);
+        let keys = Vec::from_iter(keys.filter(|key| !state.dead.contains(&id_of(key))));
+        state.damaged = keys.get((keys.len() * usize::from(share)) >> 16).cloned();
         state.damaged.is_some()
     }
 
-    /// A copy that goes its own way, for instance as an old image to be put back.
-    pub fn image(&self) -> ModelTables {
-        ModelTables { state: Arc::new(Mutex::new(self.state().clone())) }
+    fn open(mut state: State, options: TablesOptions) -> ModelTables {
+        let stored = BTreeSet::from_iter(state.files.keys().copied());
+        let manifest = Manifest::decode(&Manifest::encode(&state.published), &stored);
+        let manifest = manifest.expect("every published version opens again");
+        let open = |listed: &Listed| file(listed.id, state.files[&listed.id].clone());
+        let files = Vec::from_iter(manifest.runs.iter().flatten().map(open));
+        let listed = BTreeSet::from_iter(files.iter().map(File::id));
+        state.files.retain(|id, _| listed.contains(id));
+        let (memory, next_file) =
+            (Arc::new(Memory(Mutex::new(state))), stored.last().map_or(0, |it| it + 1));
+        let store = Arc::new(Store::new(memory.clone(), options, (manifest, files), next_file));
+        ModelTables { store, memory }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no user of the model panics while holding it")
-    }
-}
-
-fn row_bytes(key: &Key, value: Option<&Bytes>) -> u64 {
-    ROW_BYTES + key.len() as u64 + value.map_or(0, |value| value.len() as u64)
-}
-
-impl State {
-    /// Bytes of all runs.
-    fn bytes(&self) -> u64 {
-        if self.place.is_none() {
-            return 0;
-        }
-        let versions = self.rows.iter().flat_map(|(key, versions)| {
-            versions.iter().map(move |(_, value)| row_bytes(key, value.as_ref()))
-        });
-        self.runs * RUN_BYTES + versions.sum::<u64>()
-    }
-
-    /// Has runs take so many bytes, beside the reserve, if there is room.
-    fn take(&self, bytes: u64) -> bool {
-        let place = self.place.as_ref();
-        place.is_none_or(|place| place.disk.take_beside(bytes + place.reserve))
-    }
-
-    /// Makes the reserve so large, if there is room.
-    fn set_reserve(&mut self, bytes: u64) -> bool {
-        let rows = self.bytes();
-        let Some(place) = &mut self.place else { return true };
-        let fits = place.disk.take_beside(rows + bytes);
-        if fits {
-            place.reserve = bytes;
-        }
-        fits
-    }
-
-    /// What is gone takes no room any more.
-    fn give_back(&self) {
-        assert!(self.take(self.bytes()), "less than before always fits");
-    }
-
-    /// Whether there is room for one piece of what a merge leaves.
-    fn has_room_to_merge(&self) -> bool {
-        let Some(place) = &self.place else { return true };
-        let before = self.bytes();
-        let fits = self.take(before + before.min(place.wanted / PIECES));
-        assert!(self.take(before), "less than before always fits");
-        fits
-    }
-
-    fn check(&self, asked: u64) -> Result<(), TablesError> {
-        let (oldest, newest) = (self.oldest, self.newest);
-        if (oldest..=newest).contains(&asked) {
-            return Ok(());
-        }
-        Err(TablesError::NoSuchGeneration { asked, oldest, newest })
-    }
-
-    fn is_whole(&self, met: impl FnOnce(&Key) -> bool) -> Result<(), TablesError> {
-        if !self.damaged.as_ref().is_some_and(met) {
+    fn check_damage(&self, is_met: impl FnOnce(&Key) -> bool) -> Result<(), TablesError> {
+        if !self.memory.state().damaged.as_ref().is_some_and(is_met) {
             return Ok(());
         }
         let (expected, seen) = ("checksum 9f3c0000".to_owned(), "1b770000".to_owned());
         Err(TablesError::Corrupt { path: "tables/1".to_owned(), offset: None, expected, seen })
     }
-}
 
-fn at(versions: &[(u64, Option<Bytes>)], generation: u64) -> Option<&Bytes> {
-    versions.iter().find(|(from, _)| *from <= generation)?.1.as_ref()
+    fn is_dead(&self, key: &[u8]) -> bool {
+        self.memory.state().dead.contains(&id_of(key))
+    }
 }
 
 impl Tables for ModelTables {
-    fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
-        self.publish(self.prepare(run))
+    fn store(&self) -> &Store {
+        &self.store
     }
 
     fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
-        let state = self.state();
-        state.check(generation)?;
-        state.is_whole(|damaged| keys.contains(damaged))?;
-        let row = |key: &Key| at(state.rows.get(key)?, generation).cloned();
-        Ok(keys.iter().map(row).collect())
+        let values = self.store.get(keys, generation)?;
+        self.check_damage(|damaged| keys.contains(damaged))?;
+        Ok(keys
+            .iter()
+            .zip(values)
+            .map(|(key, value)| value.filter(|_| !self.is_dead(key)))
+            .collect())
     }
 
     fn scan(
@@ -210,77 +154,133 @@ impl Tables for ModelTables {
         generation: u64,
         visit: Visitor<'_>,
     ) -> Result<(), TablesError> {
-        let state = self.state();
-        state.check(generation)?;
-        if range.is_empty() {
-            return Ok(());
-        }
-        state.is_whole(|damaged| range.contains(damaged))?;
-        let end = range.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
-        let rows = state.rows.range::<[u8], _>((Bound::Included(&range.start[..]), end));
-        let mut rows = rows.filter_map(|(key, versions)| {
-            let (_, value) = versions.iter().find(|(from, _)| *from <= generation)?;
-            Some((key, value.as_ref()))
-        });
-        match direction {
-            Direction::Forward => rows.all(|(key, value)| visit(key, value)),
-            Direction::Backward => rows.rev().all(|(key, value)| visit(key, value)),
-        };
+        self.check_damage(|damaged| range.contains(damaged))?;
+        let mut visit = |key: &Key, value: Option<&Bytes>| self.is_dead(key) || visit(key, value);
+        self.store.scan(range, direction, generation, &mut visit)
+    }
+
+    fn retain(&self, retention: &Retention) {
+        self.memory.state().dead.extend(&retention.dead);
+        self.store.retain(retention);
+    }
+
+    fn merge(&self, job: &Job) -> Result<(), TablesError> {
+        self.check_damage(|_| true)?;
+        self.store.merge(job)
+    }
+}
+
+impl Memory {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("no user of the model panics while holding it")
+    }
+}
+
+impl State {
+    fn bytes(&self) -> u64 {
+        self.reserve_bytes + self.files.values().map(|(_, bytes)| bytes).sum::<u64>()
+    }
+
+    /// Takes the space for what is there and for `more`.
+    fn take(&self, more: u64) -> Result<(), TablesError> {
+        let fits = self.disk.as_ref().is_none_or(|disk| disk.take_beside(self.bytes() + more));
+        if fits { Ok(()) } else { Err(TablesError::Full) }
+    }
+}
+
+impl Medium for Memory {
+    fn create(&self, id: u64) -> Result<Box<dyn FileWriter + '_>, TablesError> {
+        Ok(Box::new(Writing { memory: self, id, rows: Vec::new() }))
+    }
+
+    fn remove(&self, id: u64) {
+        let mut state = self.state();
+        assert!(state.published.files().all(|file| file.id() != id), "file {id} is still listed");
+        state.files.remove(&id);
+        let _ = state.take(0);
+    }
+
+    fn publish(&self, version: &Version) -> Result<(), Unpublished> {
+        self.state().published = version.released(&[]);
         Ok(())
     }
 
-    fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {
-        let mut state = self.state();
-        state.is_whole(|_| true)?;
-        state.oldest = state.oldest.max(oldest.min(state.newest));
-        let oldest = state.oldest;
-        state.rows.retain(|key, _| data_id(key).is_none_or(|id| !dead.contains(&id)));
-        if !state.has_room_to_merge() {
-            state.give_back();
-            return Err(TablesError::Full);
-        }
-        state.rows.retain(|_, versions| {
-            let needed = versions.iter().position(|(from, _)| *from <= oldest);
-            versions.truncate(needed.map_or(versions.len(), |needed| needed + 1));
-            !matches!(&versions[..], [(from, None)] if *from <= oldest)
-        });
-        state.runs = u64::from(!state.rows.is_empty());
-        state.give_back();
-        Ok(Compacted { more: false, gone: dead.clone() })
+    fn manifest_bytes(&self) -> u64 {
+        0
     }
 
-    fn lend(&self, bytes: u64) -> Result<u64, TablesError> {
-        let mut state = self.state();
-        let held = state.place.as_ref().map_or(0, |place| place.reserve);
-        let lent = held.min(bytes);
-        state.set_reserve(held - lent);
-        Ok(lent)
-    }
-
-    fn tend(&self) -> Result<Reserved, TablesError> {
-        let mut state = self.state();
-        if state.full {
-            return Ok(Reserved::Short);
-        }
-        let Some(Place { reserve, wanted, .. }) = state.place else { return Ok(Reserved::Whole) };
-        let more = (reserve + wanted / PIECES + 1).min(wanted);
-        Ok(match state.set_reserve(more) {
-            true if more == wanted => Reserved::Whole,
-            true => Reserved::Growing,
-            false => Reserved::Short,
-        })
-    }
-
-    fn generation(&self) -> u64 {
-        self.state().newest
-    }
-
-    fn stats(&self) -> TablesStats {
+    fn free_bytes(&self) -> u64 {
         let state = self.state();
-        TablesStats {
-            tables: usize::from(!state.rows.is_empty()),
-            rows: state.rows.values().map(|versions| versions.len() as u64).sum(),
-            ..TablesStats::default()
+        // Tables that were reopened have not told the disk their size yet.
+        let _ = state.take(0);
+        state.disk.as_ref().and_then(SimDisk::free).unwrap_or(u64::MAX / 4)
+    }
+
+    fn reserve_bytes(&self) -> u64 {
+        self.state().reserve_bytes
+    }
+
+    fn resize_reserve(&self, bytes: u64) -> Result<(), TablesError> {
+        let mut state = self.state();
+        if let Some(more) = bytes.checked_sub(state.reserve_bytes) {
+            state.take(more)?;
+        }
+        state.reserve_bytes = bytes;
+        let _ = state.take(0);
+        Ok(())
+    }
+}
+
+struct Writing<'a> {
+    memory: &'a Memory,
+    id: u64,
+    rows: Vec<Row>,
+}
+
+impl FileWriter for Writing<'_> {
+    fn write(&mut self, row: Row) -> Result<(), TablesError> {
+        assert!(self.rows.last().is_none_or(|last| last.key < row.key), "rows come in order");
+        self.rows.push(row);
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<File, TablesError> {
+        let bytes = FILE_BYTES + self.rows.iter().map(Row::bytes).sum::<u64>();
+        let (stored, mut state) = ((Arc::from(self.rows), bytes), self.memory.state());
+        state.take(bytes)?;
+        state.files.insert(self.id, stored.clone());
+        Ok(file(self.id, stored))
+    }
+}
+
+fn file(id: u64, (rows, bytes): (Arc<[Row]>, u64)) -> File {
+    let (first, last) = (rows[0].key.clone(), rows[rows.len() - 1].key.clone());
+    File {
+        listed: Listed { id, ..Listed::default() },
+        summary: Summary::guess(&first, bytes),
+        first,
+        last,
+        bytes,
+        rows: rows.len() as u64,
+        tombstones: rows.iter().filter(|row| row.value.is_none()).count() as u64,
+        last_sequence: rows.iter().map(|row| row.sequence).max().unwrap_or(0),
+        content: Arc::new(Sorted(rows)),
+    }
+}
+
+struct Sorted(Arc<[Row]>);
+
+impl Content for Sorted {
+    fn get(&self, key: &[u8], _: u64) -> Result<Option<Row>, TablesError> {
+        Ok(self.0.binary_search_by(|row| row.key[..].cmp(key)).ok().map(|at| self.0[at].clone()))
+    }
+
+    fn range(&self, range: &KeyRange, direction: Direction) -> Rows<'_> {
+        let rows = &self.0[self.0.partition_point(|row| row.key < range.start)..];
+        let rows = rows[..rows.partition_point(|row| range.contains(&row.key))].iter().cloned();
+        match direction {
+            Direction::Forward => Box::new(rows.map(Ok)),
+            Direction::Backward => Box::new(rows.rev().map(Ok)),
         }
     }
 }

@@ -28,13 +28,20 @@ impl Drop for Scratch {
     }
 }
 
-fn options() -> LsmOptions {
-    LsmOptions {
-        cache_bytes: 1 << 16,
-        table_bytes: 4 << 10,
-        fresh_runs: 3,
-        ..LsmOptions::default()
-    }
+/// Files of 4 KiB, as long as the tables are small.
+fn options() -> TablesOptions {
+    TablesOptions { cache_bytes: 1 << 16, file_bytes_max: 64 << 10, ..TablesOptions::default() }
+}
+
+/// Merges as a node does whose readers have all ended.
+pub(super) fn settle(tables: &dyn Tables, dead: &[u64], urgency: Urgency) {
+    let retention = Retention::since(tables.generation(), dead.iter().copied().collect());
+    tables.compact(&retention, urgency).unwrap();
+}
+
+fn bytes_on_disk(scratch: &Scratch) -> u64 {
+    let files = std::fs::read_dir(scratch.0.join("tables")).unwrap();
+    files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
 }
 
 pub(super) fn key(id: u64, name: u64) -> Key {
@@ -42,6 +49,9 @@ pub(super) fn key(id: u64, name: u64) -> Key {
     key.extend_from_slice(format!("k{name:03}").as_bytes());
     key.into()
 }
+
+const URGENCIES: [Urgency; 4] = [Urgency::Busy, Urgency::Idle, Urgency::Purge, Urgency::Full];
+pub(super) const ALL: RangeLimit = RangeLimit { rows: usize::MAX, bytes: usize::MAX };
 
 pub(super) type Rows = BTreeMap<Key, Option<Bytes>>;
 
@@ -91,8 +101,7 @@ fn last_rows(tables: &dyn Tables, range: &KeyRange, at: u64, count: usize) -> Ve
     rows
 }
 
-/// The caller merges for as long as there is more to do, so there must be an end to it, whether dead
-/// ids have rows left or not.
+/// Merging must come to an end, whether dead ids have rows left or not.
 #[test]
 fn merging_comes_to_an_end_while_ids_are_dead() {
     let scratch = Scratch::new();
@@ -102,35 +111,32 @@ fn merging_comes_to_an_end_while_ids_are_dead() {
         ingest(&tables, &[row(1, 1), row(2, u64::from(step))].into()).unwrap();
         ingest(&tables, &[row(2, 9)].into()).unwrap();
     }
-    let dead: BTreeSet<u64> = [2, 7].into();
-    let pieces = (1..50).find(|_| !tables.compact(tables.generation(), &dead).unwrap().more);
-    assert!(pieces.is_some(), "still more to do after 50 pieces");
+    settle(&tables, &[2, 7], Urgency::Idle);
     let files = tables.stats();
-    assert!(!tables.compact(tables.generation(), &dead).unwrap().more);
+    assert_eq!(files.rows, 1);
+    settle(&tables, &[2, 7], Urgency::Full);
     assert_eq!(tables.stats(), files);
 }
 
-/// Replicas leave a node one after the other.
+/// Replicas leave a node one after the other. Large ones have files of their own, and small ones share.
 #[test]
 fn ids_that_die_one_by_one_cost_few_rewrites() {
-    let scratch = Scratch::new();
-    let tables = LsmTables::create(&scratch.0, LsmOptions::default()).unwrap();
-    let mut random = Random::new(1);
-    let rows: Rows = (1..=40).flat_map(|id| noise(&mut random, id, 0..2_000)).collect();
-    ingest(&tables, &rows).unwrap();
-    let stored = tables.stats().disk_bytes;
-    let (mut dead, mut size, mut written) = (BTreeSet::new(), stored, 0);
-    for id in 1..=40 {
-        dead.insert(id);
-        while tables.compact(tables.generation(), &dead).unwrap().more {}
-        let new_size = tables.stats().disk_bytes;
-        written += if new_size == size { 0 } else { new_size };
-        size = new_size;
-        let live = stored / 40 * (40 - id);
-        assert!(size <= live * 3 / 2 + (1 << 20), "{size} bytes are kept for {live}");
+    for (file_bytes_max, rewrites_max) in [(1 << 20, 0), (64 << 20, 8)] {
+        let scratch = Scratch::new();
+        let tables =
+            LsmTables::create(&scratch.0, TablesOptions { file_bytes_max, ..options() }).unwrap();
+        let mut random = Random::new(1);
+        let rows: Rows = (1..=40).flat_map(|id| noise(&mut random, id, 0..1_900)).collect();
+        ingest(&tables, &rows).unwrap();
+        let stored = tables.stats().disk_bytes;
+        for id in 1..=40 {
+            settle(&tables, &Vec::from_iter(1..=id), Urgency::Idle);
+            let (size, live) = (bytes_on_disk(&scratch), stored / 40 * (40 - id));
+            assert!(size <= live * 5 / 4, "{size} bytes are kept for {live}");
+        }
+        let written = tables.stats().merged_bytes;
+        assert!(written <= rewrites_max * stored, "{written} bytes were written to free {stored}");
     }
-    assert!(written <= 4 * stored, "{written} bytes were written to free {stored}");
-    assert_eq!(size, 0);
 }
 
 /// Runs go in, views read old generations, merging and restarts come in between: both kinds of
@@ -166,10 +172,12 @@ fn matches_a_map(seed: u64) {
                     maps.drain(..maps.len() - 1);
                     maps[0].2.retain(|key, _| data_id(key) != Some(3));
                 }
-                let compacted = real.compact(maps[0].0, &dead).unwrap();
-                model.compact(maps[0].1, &dead).unwrap();
-                if !compacted.more && !dead.is_empty() {
-                    assert_eq!(compacted.gone, dead, "seed {seed}");
+                let urgency = *random.pick(&URGENCIES).unwrap();
+                real.compact(&Retention::since(maps[0].0, dead.clone()), urgency).unwrap();
+                model.compact(&Retention::since(maps[0].1, dead.clone()), urgency).unwrap();
+                if urgency == Urgency::Full && !dead.is_empty() {
+                    let of_dead = KeyRange::of_prefix(&3u64.to_be_bytes());
+                    assert_eq!(scan(&real, &of_dead, real.generation(), ALL), [], "seed {seed}");
                 }
             }
             6 if random.chance(1, 3) => {
@@ -230,9 +238,9 @@ fn a_generation_that_was_given_up_is_refused() {
         let old = ingest(tables, &draw_run(&mut random, 1)).unwrap();
         let new = ingest(tables, &draw_run(&mut random, 2)).unwrap();
         tables.get(&[key(1, 1)], old).unwrap();
-        tables.compact(new, &BTreeSet::new()).unwrap();
+        settle(tables, &[], Urgency::Busy);
         tables.get(&[key(1, 1)], new).unwrap();
-        let refused = TablesError::NoSuchGeneration { asked: old, oldest: new, newest: new };
+        let refused = TablesError::NoSuchGeneration { asked: old, kept: vec![new] };
         assert_eq!(tables.get(&[key(1, 1)], old), Err(refused));
     }
 }
@@ -243,14 +251,12 @@ fn merging_gives_disk_space_back() {
     let tables = LsmTables::create(&scratch.0, options()).unwrap();
     let run: Rows = (0..200).map(|n| (key(1, n), Some(vec![n as u8; 500].into()))).collect();
     for _ in 0..12 {
-        let generation = ingest(&tables, &run).unwrap();
-        while tables.compact(generation, &BTreeSet::new()).unwrap().more {}
+        ingest(&tables, &run).unwrap();
+        settle(&tables, &[], Urgency::Busy);
     }
-    let on_disk: u64 = std::fs::read_dir(scratch.0.join("tables"))
-        .unwrap()
-        .map(|file| file.unwrap().metadata().unwrap().len())
-        .sum();
-    assert!(on_disk < 5 * 200 * 512, "{on_disk} bytes for 200 rows of 500");
+    let on_disk = bytes_on_disk(&scratch);
+    assert_eq!(on_disk, tables.stats().disk_bytes, "indexes and filters count too");
+    assert!(on_disk < 2 * 200 * 512, "{on_disk} bytes for 200 rows of 500");
 }
 
 /// Whatever bit flips in whatever file, reads bring what was written or an error that names a file.
@@ -263,9 +269,9 @@ fn a_flipped_bit_in_a_table_is_an_error_and_never_wrong_data() {
         for round in 0..5u8 {
             let run: Rows =
                 (0..60).map(|n| (key(1, n), Some(vec![round ^ n as u8; 100].into()))).collect();
-            let generation = ingest(&tables, &run).unwrap();
+            ingest(&tables, &run).unwrap();
             if round == 3 {
-                while tables.compact(generation, &BTreeSet::new()).unwrap().more {}
+                settle(&tables, &[], Urgency::Idle);
             }
             map.extend(run.into_iter().map(|(key, value)| (key, value.unwrap())));
         }
@@ -323,7 +329,7 @@ fn read_all(path: &std::path::Path) -> Result<BTreeMap<Key, Bytes>, TablesError>
 #[test]
 fn a_flipped_bit_names_its_file_and_the_way_out() {
     let scratch = Scratch::new();
-    let tables = LsmTables::create(&scratch.0, options()).unwrap();
+    let tables = LsmTables::create(&scratch.0, TablesOptions::default()).unwrap();
     let run: Rows = (0..60).map(|n| (key(1, n), Some(vec![n as u8; 100].into()))).collect();
     ingest(&tables, &run).unwrap();
     drop(tables);
@@ -345,7 +351,9 @@ fn compression_can_be_turned_on_and_off() {
     let mut sizes = Vec::new();
     drop(LsmTables::create(&scratch.0, options()).unwrap());
     for (id, compresses) in [(1, false), (2, true), (3, false)] {
-        let tables = LsmTables::open(&scratch.0, LsmOptions { compresses, ..options() }).unwrap();
+        let tables =
+            LsmTables::open(&scratch.0, TablesOptions { compresses, ..TablesOptions::default() })
+                .unwrap();
         let before = tables.stats().disk_bytes;
         let generation = ingest(&tables, &rows(id)).unwrap();
         sizes.push(tables.stats().disk_bytes - before);
@@ -379,7 +387,7 @@ fn reads_stay_right_beside_flushes_and_merges() {
         });
         let merger = scope.spawn(move || {
             while !writer.is_finished() {
-                tables.compact(base, &BTreeSet::new()).unwrap();
+                tables.compact(&Retention::since(base, BTreeSet::new()), Urgency::Idle).unwrap();
             }
         });
         while !merger.is_finished() {
@@ -420,135 +428,10 @@ fn an_error_of_the_system_says_where_it_was_and_what_to_do() {
     assert!(message.contains("check the disk, then start the node again"), "{message}");
 }
 
-/// Runs a test of this program again, with a file system of 4 MiB at `UNDERPIN_SMALL_DIR` that only
-/// that run sees. Where the system grants nobody a mount of their own, says so and runs nothing.
-pub(super) fn rerun_on_a_small_file_system(test: &str) {
-    let scratch = Scratch::new();
-    std::fs::create_dir_all(&scratch.0).unwrap();
-    let unshared = |script: &str| {
-        let mut command = std::process::Command::new("unshare");
-        command.args(["--user", "--map-root-user", "--mount", "sh", "-c", script]);
-        let script = command.env("UNDERPIN_SMALL_DIR", &scratch.0);
-        script.arg("sh").arg(std::env::current_exe().unwrap()).status().is_ok_and(|s| s.success())
-    };
-    let mount = "mount -t tmpfs -o size=4m none \"$UNDERPIN_SMALL_DIR\"";
-    if !unshared(mount) {
-        return eprintln!("not run: no mounts here for a small file system");
-    }
-    let again = format!("{mount} && exec \"$1\" --include-ignored --exact tables::{test}");
-    assert!(unshared(&again), "{test} on a file system of 4 MiB");
-}
-
-#[test]
-fn a_full_disk_refuses_runs_and_goes_on_once_there_is_room() {
-    let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
-        return rerun_on_a_small_file_system(
-            "tests::a_full_disk_refuses_runs_and_goes_on_once_there_is_room",
-        );
-    };
-    let scratch = Scratch(small.join("tables-of-a-test"));
-    let tables = LsmTables::create(&scratch.0, options()).unwrap();
-    let mut random = Random::new(2);
-    let mut run = |from: u64| -> Rows {
-        let mut noise = || Bytes::from((0..100).map(|_| random.u64() as u8).collect::<Vec<u8>>());
-        (from..from + 1000).map(|n| (key(1, n), Some(noise()))).collect()
-    };
-    let ballast = small.join("ballast");
-    std::fs::write(&ballast, vec![1; 1 << 20]).unwrap();
-    let mut from = 0;
-    loop {
-        match ingest(&tables, &run(from)) {
-            Ok(_) => from += 1000,
-            Err(TablesError::Full) => break,
-            Err(other) => panic!("{other}"),
-        }
-    }
-    let files = std::fs::read_dir(scratch.0.join("tables")).unwrap().count();
-    assert_eq!(files, tables.stats().tables, "what was begun is gone");
-    let newest = tables.generation();
-    assert_eq!(tables.get(&[key(1, 1)], newest).unwrap().iter().flatten().count(), 1);
-    assert_eq!(tables.compact(newest, &BTreeSet::new()).err(), Some(TablesError::Full));
-    std::fs::remove_file(&ballast).unwrap();
-    ingest(&tables, &run(from)).unwrap();
-    drop(tables);
-    LsmTables::open(&scratch.0, options()).unwrap().verify().unwrap();
-}
-
 /// Rows of noise, 100 bytes each, that no compression makes small.
-fn noise(random: &mut Random, id: u64, numbers: std::ops::Range<u64>) -> Rows {
+pub(super) fn noise(random: &mut Random, id: u64, numbers: std::ops::Range<u64>) -> Rows {
     let mut noise = || Bytes::from((0..100).map(|_| random.u64() as u8).collect::<Vec<u8>>());
     numbers.map(|n| (key(id, n), Some(noise()))).collect()
-}
-
-/// Tables on a file system of 4 MiB, with a reserve, filled to the last byte; how many rows of each
-/// of two ids they have.
-fn filled_to_the_last_byte(small: &std::path::Path) -> (Scratch, LsmTables, u64) {
-    let scratch = Scratch(small.join("tables-of-a-test"));
-    let options = LsmOptions { reserve_bytes: 512 << 10, ..options() };
-    let tables = LsmTables::create(&scratch.0, options).unwrap();
-    while tables.tend().unwrap() == Reserved::Growing {}
-    let mut random = Random::new(3);
-    let mut rows = 0;
-    loop {
-        let mut run = noise(&mut random, 1, rows..rows + 1000);
-        run.extend(noise(&mut random, 2, rows..rows + 1000));
-        match ingest(&tables, &run) {
-            Ok(_) => rows += 1000,
-            Err(TablesError::Full) => break,
-            Err(other) => panic!("{other}"),
-        }
-    }
-    let mut filler = std::fs::File::create(small.join("filler")).unwrap();
-    while std::io::Write::write_all(&mut filler, &[1; 512]).is_ok() {}
-    assert_eq!(ingest(&tables, &[(key(3, 0), None)].into()), Err(TablesError::Full));
-    (scratch, tables, rows)
-}
-
-/// Merges until there is nothing more to do, and lets the reserve grow as far as it can.
-fn merge_and_tend(tables: &LsmTables, dead: &BTreeSet<u64>) -> Reserved {
-    tables.lend(u64::MAX).unwrap();
-    while tables.compact(tables.generation(), dead).unwrap().more {}
-    (0..100).map(|_| tables.tend().unwrap()).find(|stands| *stands != Reserved::Growing).unwrap()
-}
-
-#[test]
-fn on_a_disk_without_any_room_deletes_make_some() {
-    let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
-        return rerun_on_a_small_file_system("tests::on_a_disk_without_any_room_deletes_make_some");
-    };
-    let (scratch, tables, rows) = filled_to_the_last_byte(&small);
-    // All but a few rows.
-    let deletes: Rows =
-        (1..=2).flat_map(|id| (100..rows).map(move |n| (key(id, n), None))).collect();
-    assert_eq!(ingest(&tables, &deletes), Err(TablesError::Full));
-    assert!(tables.lend(u64::MAX).unwrap() > 0);
-    ingest(&tables, &deletes).unwrap();
-    assert_eq!(merge_and_tend(&tables, &BTreeSet::new()), Reserved::Whole);
-    assert_eq!(tables.lend(0), Ok(0));
-
-    ingest(&tables, &noise(&mut Random::new(4), 1, rows..rows + 1000)).unwrap();
-    drop(tables);
-    let tables = LsmTables::open(&scratch.0, options()).unwrap();
-    tables.verify().unwrap();
-    let found = scan(
-        &tables,
-        &KeyRange::all(),
-        tables.generation(),
-        RangeLimit { rows: 1000, bytes: 1 << 20 },
-    );
-    assert_eq!(found.len(), 1200);
-}
-
-#[test]
-fn on_a_disk_without_any_room_dead_ids_make_some() {
-    let Some(small) = std::env::var_os("UNDERPIN_SMALL_DIR").map(PathBuf::from) else {
-        return rerun_on_a_small_file_system(
-            "tests::on_a_disk_without_any_room_dead_ids_make_some",
-        );
-    };
-    let (_scratch, tables, _) = filled_to_the_last_byte(&small);
-    assert_eq!(merge_and_tend(&tables, &[1, 2].into()), Reserved::Whole);
-    assert_eq!(tables.stats().rows, 0);
 }
 
 /// The error names the block in which the bit flipped, or where the list behind the blocks begins.
@@ -556,7 +439,7 @@ fn on_a_disk_without_any_room_dead_ids_make_some() {
 fn a_flipped_bit_in_a_table_is_found_to_the_block() {
     const BLOCK_BYTES: u64 = 5 << 10;
     let scratch = Scratch::new();
-    let tables = LsmTables::create(&scratch.0, options()).unwrap();
+    let tables = LsmTables::create(&scratch.0, TablesOptions::default()).unwrap();
     ingest(&tables, &noise(&mut Random::new(5), 1, 0..500)).unwrap();
     let mut files = std::fs::read_dir(scratch.0.join("tables")).unwrap();
     let file = files.next().unwrap().unwrap().path();
@@ -593,7 +476,9 @@ fn a_point_read_loads_little_of_a_file_whose_filter_exceeds_the_cache() {
         counters.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap()
     };
     let scratch = Scratch::new();
-    let tables = LsmTables::create(&scratch.0, options()).unwrap();
+    let tables =
+        LsmTables::create(&scratch.0, TablesOptions { file_bytes_max: 1 << 30, ..options() })
+            .unwrap();
     let rows = (0..200_000).map(|name| (key(1, name), Some(Bytes::new()))).collect();
     let generation = ingest(&tables, &rows).unwrap();
     let (keys, before) = (Vec::from_iter((0..100).map(|n| key(1, n * 1_999))), bytes_read());
@@ -602,48 +487,10 @@ fn a_point_read_loads_little_of_a_file_whose_filter_exceeds_the_cache() {
     assert!(each < 32 << 10, "a read loaded {each} bytes");
 }
 
-#[test]
-fn a_flush_does_not_wait_for_a_merge_that_runs_elsewhere() {
-    use super::upkeep::{Done, Upkeep};
-    use crate::engine::{Engine, EngineOptions};
-
-    let (tables, now) = (ModelTables::new(), base::Mono(0));
-    let (mut upkeep, mut engine) = (Upkeep::new(now, 0), Engine::new(EngineOptions::default(), 0));
-    upkeep.compact(0, BTreeSet::new());
-    let merge = upkeep.take_merge(now).unwrap();
-
-    engine.write([(key(1, 1), Some(Bytes::new()))]);
-    upkeep.flush(engine.freeze().unwrap());
-    upkeep.compact(0, BTreeSet::from([2]));
-    assert!(upkeep.take_merge(now).is_none(), "one merge runs at a time");
-    (0..2).for_each(|_| upkeep.work(&tables, &|| now).unwrap());
-    assert!(matches!(upkeep.done()[..], [Done::Flushed { .. }]));
-
-    upkeep.merged(merge.run(&tables, &|| now), now).unwrap();
-    assert!(upkeep.take_merge(now).is_some(), "the later request is not lost");
-}
-
-#[test]
-fn with_ample_room_the_reserve_comes_before_merges_that_never_end() {
-    use crate::disk::Room;
-    use upkeep::{Done, TABLE_BYTES, Upkeep};
-    let (scratch, now) = (Scratch::new(), base::Mono(0));
-    let options = LsmOptions { reserve_bytes: 1 << 20, ..options() };
+/// 4,000 rows of 1 KB, in files of 32 KiB.
+fn filled(scratch: &Scratch) -> LsmTables {
+    let options = TablesOptions { file_bytes_max: 512 << 10, ..options() };
     let tables = LsmTables::create(&scratch.0, options).unwrap();
-    let mut upkeep = Upkeep::new(now, TABLE_BYTES);
-    upkeep.log_needs(1);
-    upkeep.work(&tables, &|| now).unwrap();
-    assert!(upkeep.done().contains(&Done::Room(Room::Headroom)));
-    upkeep.log_needs(0);
-    upkeep.compact(0, BTreeSet::new());
-    upkeep.work(&tables, &|| now).unwrap();
-    assert_eq!(upkeep.done(), [Done::Room(Room::Ample)]);
-}
-
-/// 4,000 rows of 1 KB in the last level.
-fn filled(scratch: &Scratch, rewrite_bytes_max: u64) -> LsmTables {
-    let options = LsmOptions { table_bytes: 256 << 10, rewrite_bytes_max, ..options() };
-    let tables = LsmTables::create(&scratch.0, LsmOptions { reserve_bytes: 0, ..options }).unwrap();
     // Later runs reach beyond the earlier ones at both ends.
     for first in [3, 4, 2, 5, 1, 6, 0, 7] {
         change(&tables, (first..4_000).step_by(8), Some(Bytes::from(vec![1; 1_000])));
@@ -651,73 +498,136 @@ fn filled(scratch: &Scratch, rewrite_bytes_max: u64) -> LsmTables {
     tables
 }
 
-/// Ingests a run, and lets the tables merge and purge until they rest.
-fn change(tables: &LsmTables, names: impl Iterator<Item = u64>, value: Option<Bytes>) {
-    let newest = ingest(tables, &names.map(|name| (key(1, 1_000 + name), value.clone())).collect());
-    let compact = || tables.compact(newest.clone().unwrap(), &BTreeSet::new()).unwrap().more;
-    assert!((0..1_000).any(|_| !compact() && !tables.purge().unwrap()), "merging never ends");
+/// Ingests a run, and lets the tables merge as an idle node does.
+fn change(tables: &dyn Tables, names: impl Iterator<Item = u64>, value: Option<Bytes>) {
+    ingest(tables, &names.map(|name| (key(1, 1_000 + name), value.clone())).collect()).unwrap();
+    settle(tables, &[], Urgency::Idle);
 }
 
-fn live_rows(tables: &LsmTables) -> (usize, u64) {
-    let all = RangeLimit { rows: usize::MAX, bytes: usize::MAX };
-    let slice = tables.range(&KeyRange::all(), tables.generation(), all).unwrap();
+fn live_rows(tables: &dyn Tables) -> (usize, u64) {
+    let slice = tables.range(&KeyRange::all(), tables.generation(), ALL).unwrap();
     (slice.rows.len(), slice.tombstones)
 }
 
 #[test]
-fn deleted_rows_give_their_space_back_at_once_or_piece_by_piece() {
-    for rewrite_bytes_max in [1 << 30, 0] {
-        let scratch = Scratch::new();
-        let tables = filled(&scratch, rewrite_bytes_max);
-        let before = tables.stats().disk_bytes;
-        change(&tables, (0..4_000).filter(|name| name % 10 > 0), None);
-        let files = std::fs::read_dir(scratch.0.join("tables")).unwrap();
-        let after: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
-        assert!(after < before / 4, "{after} of {before} bytes with {rewrite_bytes_max}");
-        assert_eq!(live_rows(&tables).0, 400);
-        drop(tables);
-        assert_eq!(live_rows(&LsmTables::open(&scratch.0, options()).unwrap()).0, 400);
-    }
-}
-
-#[test]
-fn few_tombstones_are_purged_when_reads_keep_passing_them_or_on_request() {
+fn deleted_rows_give_their_space_back() {
     let scratch = Scratch::new();
-    let tables = filled(&scratch, 1 << 30);
-    tables.request_purge();
-    change(&tables, 0..1, None);
-    assert_eq!(live_rows(&tables), (3_999, 0));
-    change(&tables, 1..101, None);
-    (0..50).for_each(|_| assert_eq!(live_rows(&tables), (3_899, 100)));
-    change(&tables, 0..0, None);
-    assert_eq!(live_rows(&tables), (3_899, 0));
+    let tables = filled(&scratch);
+    let before = tables.stats().disk_bytes;
+    change(&tables, (0..4_000).filter(|name| name % 10 > 0), None);
+    let after = bytes_on_disk(&scratch);
+    assert!(after < before / 8, "{after} of {before} bytes");
+    assert_eq!(live_rows(&tables), (400, 0));
+    drop(tables);
+    assert_eq!(live_rows(&LsmTables::open(&scratch.0, options()).unwrap()).0, 400);
 }
 
 #[test]
-fn no_piece_of_a_purge_changes_what_a_generation_has() {
-    let all = RangeLimit { rows: 50, bytes: usize::MAX };
-    for seed in 0..4 {
-        let (scratch, mut random) = (Scratch::new(), Random::new(seed));
-        let options = LsmOptions { rewrite_bytes_max: 0, reserve_bytes: 0, ..options() };
-        let tables = LsmTables::create(&scratch.0, options).unwrap();
-        let mut kept = vec![(0, Rows::new())];
-        for step in 0..40 {
-            let (run, mut rows) = (draw_run(&mut random, step), kept[kept.len() - 1].1.clone());
-            rows.extend(run.clone());
-            tables.request_purge();
-            kept.push((ingest(&tables, &run).unwrap(), rows));
-            kept.drain(..random.between(u64::from(step == 0), kept.len() as u64 - 1) as usize);
-            for _ in 0..random.below(6) {
-                _ = tables.compact(kept[0].0, &BTreeSet::new()).unwrap().more
-                    || tables.purge().unwrap();
-            }
-            for (generation, rows) in &kept {
-                let live =
-                    rows.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
-                assert!(live.eq(scan(&tables, &KeyRange::all(), *generation, all)), "seed {seed}");
-                let found = tables.get(&Vec::from_iter(rows.keys().cloned()), *generation).unwrap();
-                assert!(found.iter().eq(rows.values()), "seed {seed}");
-            }
-        }
+fn a_purge_rewrites_only_the_files_that_have_deleted_rows() {
+    let scratch = Scratch::new();
+    let tables = filled(&scratch);
+    change(&tables, 2_000..2_002, None);
+    let before = tables.stats();
+    assert_eq!(live_rows(&tables), (3_998, 2));
+    settle(&tables, &[], Urgency::Purge);
+    assert_eq!(live_rows(&tables), (3_998, 0));
+    let written = tables.stats().merged_bytes - before.merged_bytes;
+    assert!(written < before.disk_bytes / 20, "{written} bytes were written for two rows");
+}
+
+#[test]
+fn few_deletes_of_large_rows_count_by_the_bytes_that_they_free() {
+    let (tables, mut random) = (ModelTables::new(), Random::new(1));
+    let large = |value: Option<Bytes>| (0..160).map(move |name| (key(2, name), value.clone()));
+    let mut rows = noise(&mut random, 1, 0..10_000);
+    rows.extend(large(Some(vec![0; 100_000].into())));
+    ingest(&tables, &rows).unwrap();
+    let before = tables.stats().disk_bytes;
+    ingest(
+        &tables,
+        &noise(&mut random, 1, 10_000..12_000).into_iter().chain(large(None)).collect(),
+    )
+    .unwrap();
+    settle(&tables, &[], Urgency::Busy);
+    let after = tables.stats();
+    assert!(after.disk_bytes < before / 10, "{after:?} of {before} bytes");
+    assert!(after.merged_bytes < before / 10, "{after:?} of {before} bytes");
+}
+
+#[test]
+fn files_that_are_large_for_their_store_give_their_garbage_back() {
+    let (scratch, mut random) = (Scratch::new(), Random::new(1));
+    let large_files = TablesOptions { file_bytes_max: 8 << 20, ..options() };
+    let tables = LsmTables::create(&scratch.0, large_files).unwrap();
+    ingest(&tables, &noise(&mut random, 1, 10_000..20_000)).unwrap();
+    drop(tables);
+    let tables = LsmTables::open(&scratch.0, options()).unwrap();
+    let before = tables.stats().disk_bytes;
+    ingest(&tables, &noise(&mut random, 1, 10_000..20_000)).unwrap();
+    settle(&tables, &[], Urgency::Idle);
+    let after = tables.stats();
+    assert!(after.disk_bytes < before * 3 / 2, "{after:?} of {before} bytes");
+}
+
+#[test]
+fn appended_rows_are_written_once() {
+    let (tables, mut random) = (ModelTables::new(), Random::new(1));
+    for first in (1_000_000..1_060_000).step_by(300) {
+        let mut rows = noise(&mut random, 1, first..first + 300);
+        rows.extend(noise(&mut random, 2, first..first + 300));
+        ingest(&tables, &rows).unwrap();
+        settle(&tables, &[], Urgency::Busy);
     }
+    let stats = tables.stats();
+    assert!(stats.merged_bytes < stats.flushed_bytes / 4 && stats.runs <= 5, "{stats:?}");
+}
+
+#[test]
+fn a_reader_keeps_only_the_files_that_it_has_yet_to_read() {
+    let scratch = Scratch::new();
+    let tables = filled(&scratch);
+    let (old, before) = (tables.generation(), bytes_on_disk(&scratch));
+    let keep = |from: u64| {
+        let rest = KeyRange { start: key(1, 1_000 + from), end: None };
+        let older = [(old, vec![rest.clone()])].into();
+        let retention = Retention { from: tables.generation(), older, dead: BTreeSet::new() };
+        tables.compact(&retention, Urgency::Idle).unwrap();
+        let rows = scan(&tables, &rest, old, ALL);
+        assert!(rows.len() as u64 == 4_000 - from && rows.iter().all(|(_, value)| value[0] == 1));
+        bytes_on_disk(&scratch)
+    };
+    for round in 2..6 {
+        let value = Some(Bytes::from(vec![round; 1_000]));
+        ingest(&tables, &(1_000..5_000).map(|name| (key(1, name), value.clone())).collect())
+            .unwrap();
+        assert!(keep(0) < before * 9 / 4, "the versions in between are not kept");
+    }
+    assert!(keep(3_000) < before * 3 / 2);
+    let refused = tables.get(&[key(1, 1_000)], old);
+    assert!(matches!(refused, Err(TablesError::Released { .. })), "{refused:?}");
+    settle(&tables, &[], Urgency::Idle);
+    assert_eq!(bytes_on_disk(&scratch), tables.stats().disk_bytes);
+}
+
+#[test]
+fn the_scrubber_reports_a_damaged_file_that_nobody_reads() {
+    let scratch = Scratch::new();
+    let mut driver = driver::Driver::new(filled(&scratch));
+    let period = TablesOptions::default().scrub_period;
+    driver.rest();
+    assert_eq!(driver.report.damage, None);
+    let files = std::fs::read_dir(scratch.0.join("tables")).unwrap().map(|it| it.unwrap().path());
+    let file = files.max().unwrap();
+    let mut content = std::fs::read(&file).unwrap();
+    content[1_000] ^= 4;
+    std::fs::write(&file, content).unwrap();
+    for _ in 0..1_000 {
+        driver.now = driver.now + period / 800;
+        driver.wait(Duration::ZERO);
+    }
+    let damage = driver.report.damage.clone().expect("a period has passed");
+    assert!(damage.starts_with(&format!("{} at byte 0: ", file.display())), "{damage}");
+    driver.dead = [1].into();
+    driver.rest();
+    assert_eq!(driver.report.damage, None, "the file is gone");
 }

@@ -1,63 +1,46 @@
-//! What is to be done for tables, and when: memtables become tables, tables are merged, a full disk
-//! is lived through.
+//! Decides when the tables are flushed, merged and scrubbed, and what happens on a full disk.
 //!
-//! Whoever drives an [`Upkeep`] brings the time and lets it [work](Upkeep::work): a thread of the
-//! runtime, or the simulator. Writing a memtable out goes first, since memory waits for it. While the
-//! disk has room, the driver may [take a merge](Upkeep::take_merge) and run it on another thread.
-//! When no merge is needed, tombstones are [purged](Tables::purge), for a fifth of the time at most.
+//! A thread of the runtime drives an [`Upkeep`], or the simulator does. The driver brings the time,
+//! lets it [work](Upkeep::work), and runs its [tasks](Upkeep::take_tasks) on other threads. A flush
+//! waits for them only when the merges are so far behind that writers have stopped too.
 //!
 //! # A full disk
 //!
-//! The tables keep some room in reserve. When a memtable does not fit, or leaves no headroom for
-//! merges, the disk is full: the node is told so, which refuses what takes space from then on, and
-//! the reserve is lent to whatever goes on here, until it is whole again.
+//! The disk is full when a flush does not fit, or when it lacks the [headroom](super::space). The node
+//! then refuses what takes space. Flushes and merges take turns on the driver's thread, and borrow
+//! from the reserve what they lack. The disk has room again once the reserve and the headroom are back.
 //!
-//! Writing a memtable out is a move more than a copy. When it is durable as a table, the log gives
-//! up the segments with the same rows, and the reserve grows into the room that they leave. So one
-//! memtable's room is enough for one memtable after the other. Those that hold deletes let merges
-//! free what was deleted; that is what ends it, for both need nobody's help. The merges come before
-//! the reserve is put back: what they free late would be room that nobody could use. But merges
-//! can go on for minutes, so the reserve comes first once the disk has ample room without them.
-//!
-//! The log may be blocked before that, if its own reserve is used up. Deletes and the flush that
-//! frees the log are then behind what it can't write:
-//!
-//! ```text
-//! log     waits for room: | entries | deletes |            needs a segment
-//! flush   waits for the log to be durable past the rows    needs a memtable's room, later
-//! ```
-//!
-//! So the reserve has a segment's room besides, which the log is lent. More than that does not wait
-//! there: since the log has been in its own reserve, one segment long, this node has taken up
-//! nothing but deletes and what others had under way to it, which is less than a segment.
+//! A flush moves rows more than it copies them, since the log then gives up the segments that have the
+//! same rows. So one memtable's room is enough for one memtable after the other. The log itself may be
+//! blocked before that, and the flush that would free it waits until the log is durable. So the reserve
+//! also has a segment's room, which the log borrows.
 
-use super::{Compacted, Reserved, Tables, TablesError};
+use super::planner::{self, Job, Situation, Urgency};
+use super::scrub::{Check, Scrubber};
+use super::space::Space;
+use super::{Retention, Store, Tables, TablesError, TablesStats};
 use crate::disk::Room;
 use crate::engine::FlushJob;
 use base::Mono;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::ManuallyDrop;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// A pause between two attempts on a full disk.
-const FULL_PAUSE: Duration = Duration::from_millis(500);
-/// On a full disk, the least pause between two merges; mostly it is as long as the last one.
-const MERGE_PAUSE: Duration = Duration::from_millis(100);
-/// There, a merge that did not fit is tried again after this, or once there is a new table.
-const MERGE_RETRY: Duration = Duration::from_secs(30);
-/// A pause between two pieces of a reserve that nobody waits for.
-const TEND_PAUSE: Duration = Duration::from_millis(20);
-/// On a full disk, the node's request to merge comes this soon after a flush.
-const MERGE_REQUEST_PAUSE: Duration = Duration::from_millis(100);
-/// After a piece of a purge, the next one waits so many times as long as it took.
-const PURGE_REST: u32 = 4;
-/// What a table takes besides its rows, at least.
-pub const TABLE_BYTES: u64 = 1 << 20;
+/// How often the free space is looked at, and a flush that did not fit is tried again.
+const CHECK_PERIOD: Duration = Duration::from_millis(500);
+/// The pause between two steps of a reserve that nobody waits for, or two looks at the free space.
+const REFILL_PAUSE: Duration = Duration::from_millis(20);
+/// The tables are idle when nothing has been flushed for so long.
+const IDLE_AFTER: Duration = Duration::from_secs(10);
+/// A quota may allow less than the file system has. What such a failure has taught holds for so long.
+const FAILURE_MEMORY: Duration = Duration::from_secs(30);
 
 /// Something that came of the work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
-    /// A memtable is a table.
+    /// A memtable is in the tables.
     Flushed {
         /// The job's id.
         id: u64,
@@ -68,9 +51,9 @@ pub enum Done {
     },
     /// A memtable did not fit, or did so only into the reserve.
     Unfit,
-    /// A piece was merged, or could not be for want of room.
+    /// A merge has ended.
     Merged {
-        /// Whether there was room.
+        /// Whether there was room for it.
         fits: bool,
         /// How long it took.
         took: Duration,
@@ -79,108 +62,122 @@ pub enum Done {
     Lent(u64),
     /// The room that the tables have has changed.
     Room(Room),
+    /// How far the merges lag behind has changed. At 100, writers must wait.
+    Debt(u8),
+    /// Something that a report says has changed.
+    Report(Arc<Report>),
+}
+
+/// The state of the tables, for their node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The tables in numbers.
+    pub stats: TablesStats,
+    /// About the bytes that each data id would take without its garbage.
+    pub live_bytes: BTreeMap<u64, u64>,
+    /// What new data may take before the disk is full.
+    pub spare_bytes: u64,
+    /// What the scrubber has found, and what to do about it.
+    pub damage: Option<String>,
+}
+
+/// Work for another thread.
+pub struct Task(Kind);
+
+enum Kind {
+    Merge(Arc<Job>),
+    Scrub(Check),
+}
+
+/// What came of a [`Task`].
+pub struct Finished {
+    task: Task,
+    result: Result<(), TablesError>,
+    took: Duration,
+}
+
+impl Task {
+    /// Does it. The outcome is for [`Upkeep::finished`].
+    pub fn run(self, tables: &dyn Tables, clock: &dyn Fn() -> Mono) -> Finished {
+        let started = clock();
+        let result = match &self.0 {
+            Kind::Merge(job) => tables.merge(job),
+            Kind::Scrub(check) => check.run(),
+        };
+        Finished { task: self, result, took: Duration::from_nanos(clock().since(started)) }
+    }
 }
 
 /// What is done at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Work {
-    /// Write a memtable out.
     Flush,
-    /// Give the blocked log what it needs.
+    /// Gives the blocked log what it needs.
     Lend,
-    /// Merge a piece.
-    Merge,
-    /// Put back a piece of the reserve.
-    Tend,
+    /// Asks the planner for a job.
+    Plan,
+    /// Looks at the free space, refills the reserve, reports and scrubs.
+    Check,
 }
 
-/// A piece of merging that is due.
-#[derive(Debug)]
-pub struct Merge {
-    oldest: u64,
-    dead: BTreeSet<u64>,
-    may_purge: bool,
-}
-
-/// What came of a [`Merge`].
-#[derive(Debug)]
-pub struct Merged {
-    merge: Merge,
-    result: Result<Compacted, TablesError>,
-    took: Duration,
-    /// If it came to the purge: whether there is more of that, and how long it took.
-    purged: Option<(bool, Duration)>,
-}
-
-impl Merge {
-    /// Does it. The outcome is for [`Upkeep::merged`].
-    pub fn run(self, tables: &dyn Tables, clock: &dyn Fn() -> Mono) -> Merged {
-        let started = clock();
-        let since = |start| Duration::from_nanos(clock().since(start));
-        let (mut result, mut purged) = (tables.compact(self.oldest, &self.dead), None);
-        if self.may_purge && result.as_ref().is_ok_and(|it| !it.more) {
-            let began = clock();
-            let more = tables.purge();
-            purged = Some((more == Ok(true), since(began)));
-            result = more.and(result);
-        }
-        Merged { merge: self, result, took: since(started), purged }
-    }
+/// What a client has asked for with [`Upkeep::request_purge`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purge {
+    None,
+    AfterNextFlush,
+    /// It may still read so many bytes. Without this bound, new deletes could keep it going.
+    Running(u64),
 }
 
 /// What waits to be done for some tables.
-#[derive(Debug)]
 pub struct Upkeep {
-    /// What a table takes besides its rows.
-    table_bytes: u64,
+    /// How many merges may run at a time.
+    threads: usize,
     flushes: VecDeque<FlushJob>,
-    /// The newest request; it covers the ones before.
-    compact: Option<Merge>,
-    /// A merge runs on another thread.
-    is_merging: bool,
+    /// The newest one, if the tables do not know it yet.
+    retention: Option<Retention>,
+    running: Vec<Arc<Job>>,
+    tasks: Vec<Task>,
+    /// Something has changed since the planner last found no job.
+    may_plan: bool,
+    planned_with: Urgency,
+    purge: Purge,
+    scrubber: Scrubber,
     /// What the log needs, and whether it was lent that.
     log_needs: u64,
     log_has: bool,
-    /// How the reserve stands.
-    reserved: Reserved,
-    full: bool,
-    /// What was reported last.
-    room: Room,
-    /// Not to be tried again before.
+    is_full: bool,
+    /// After a merge or the reserve did not fit: the room that jobs get at most, and until when.
+    failure: Option<(u64, Mono)>,
+    flushed_at: Mono,
     flush_at: Mono,
-    merge_at: Mono,
-    purge_at: Mono,
-    tend_at: Mono,
-    refill_at: Mono,
-    /// Until then the disk is for others.
-    rest_until: Mono,
-    /// The last merge did not fit.
-    stuck: bool,
+    check_at: Mono,
+    /// What the driver was last told.
+    told: (Room, u8, Option<Arc<Report>>),
     done: Vec<Done>,
 }
 
 impl Upkeep {
-    /// Nothing to do yet but to look after the reserve. A table takes so many bytes besides its rows;
-    /// mostly [`TABLE_BYTES`].
-    pub fn new(now: Mono, table_bytes: u64) -> Upkeep {
+    /// For tables that have just been opened, and whose merges may use so many threads.
+    pub fn new(now: Mono, threads: usize) -> Upkeep {
         Upkeep {
-            table_bytes,
+            threads,
             flushes: VecDeque::new(),
-            compact: None,
-            is_merging: false,
+            retention: None,
+            running: Vec::new(),
+            tasks: Vec::new(),
+            may_plan: true,
+            planned_with: Urgency::Busy,
+            purge: Purge::None,
+            scrubber: Scrubber::new(now),
             log_needs: 0,
             log_has: false,
-            // Not known yet; a directory of an older version has none.
-            reserved: Reserved::Growing,
-            full: false,
-            room: Room::Ample,
+            is_full: false,
+            failure: None,
+            flushed_at: now,
             flush_at: now,
-            merge_at: now,
-            purge_at: now,
-            tend_at: now,
-            refill_at: now,
-            rest_until: now,
-            stuck: false,
+            check_at: now,
+            told: (Room::Ample, 0, None),
             done: Vec::new(),
         }
     }
@@ -190,48 +187,14 @@ impl Upkeep {
         self.flushes.push_back(job);
     }
 
-    /// Tables may be merged: generations before `oldest` are read no more, rows of `dead` ids never.
-    pub fn compact(&mut self, oldest: u64, dead: BTreeSet<u64>) {
-        self.compact = Some(Merge { oldest, dead, may_purge: false });
-        self.stuck = false;
-        self.merge_at = self.merge_at.min(self.rest_until);
+    /// The node says what it still reads.
+    pub fn retain(&mut self, retention: Retention) {
+        (self.retention, self.may_plan) = (Some(retention), true);
     }
 
-    /// Hands out a merge that may run beside flushes. On a full disk they share the reserve, and
-    /// must take turns.
-    pub fn take_merge(&mut self, now: Mono) -> Option<Merge> {
-        let may = !self.is_merging && !self.full && self.log_needs == 0 && self.merge_at <= now;
-        let merge = self.compact.take_if(|_| may)?;
-        self.is_merging = true;
-        Some(Merge { may_purge: self.purge_at <= now, ..merge })
-    }
-
-    /// A merge has ended. One that did not fit is no reason to refuse writes: it is left until the
-    /// next flush asks again. On a full disk, what merges take of the disk's time is bounded.
-    pub fn merged(&mut self, merged: Merged, now: Mono) -> Result<(), TablesError> {
-        let Merged { merge, result, took, purged } = merged;
-        let fits = result != Err(TablesError::Full);
-        self.done.push(Done::Merged { fits, took });
-        (self.is_merging, self.stuck) = (false, !fits && self.compact.is_none());
-        let again = match result {
-            Ok(compacted) => compacted.more,
-            Err(TablesError::Full) => self.full,
-            Err(error) => return Err(error),
-        };
-        if let Some((_, took)) = purged {
-            self.purge_at = now + took * PURGE_REST;
-        }
-        let awaits_purge = fits && !self.full && !again && purged.is_none_or(|(more, _)| more);
-        if awaits_purge && self.compact.is_none() {
-            self.merge_at = self.purge_at;
-        }
-        self.compact = self.compact.take().or((again || awaits_purge).then_some(merge));
-        if self.full {
-            self.rest_until = now + took.max(MERGE_PAUSE);
-            self.merge_at = if self.stuck { now + MERGE_RETRY } else { self.rest_until };
-            self.tend_at = now;
-        }
-        Ok(())
+    /// Makes far less garbage than usual worth a merge, once the next memtable is flushed.
+    pub fn request_purge(&mut self) {
+        self.purge = Purge::AfterNextFlush;
     }
 
     /// The log is blocked until there are so many bytes for it; zero says that it goes on.
@@ -239,181 +202,294 @@ impl Upkeep {
         (self.log_needs, self.log_has) = (bytes, false);
     }
 
-    /// What came of the work since this was asked last.
+    /// What is to run on other threads.
+    pub fn take_tasks(&mut self) -> Vec<Task> {
+        std::mem::take(&mut self.tasks)
+    }
+
+    /// What came of the work since this was last asked.
     pub fn done(&mut self) -> Vec<Done> {
         std::mem::take(&mut self.done)
     }
 
-    /// What there is to do, most urgent first, and when it may be done.
-    ///
-    /// The log comes after flushes, which free it without being lent anything. While it has room of
-    /// the reserve's, or merges free some more, nothing is put back there.
-    fn plan(&self) -> [Option<(Work, Mono)>; 4] {
-        let flush = (!self.flushes.is_empty()).then_some((Work::Flush, self.flush_at));
-        let blocked = self.log_needs > 0 && !self.log_has && self.flushes.is_empty();
-        let lend = blocked.then_some((Work::Lend, self.flush_at));
-        let may_merge = self.compact.is_some() && !self.is_merging;
-        let merge = may_merge.then_some((Work::Merge, self.merge_at));
-        let freeing = self.full && self.compact.is_some() && !self.stuck;
-        let tend = self.reserved != Reserved::Whole && !self.log_has && !freeing;
-        [flush, lend, merge, tend.then_some((Work::Tend, self.tend_at))]
+    /// A task has ended. A merge that did not fit is no reason to refuse writes: the next is smaller.
+    pub fn finished(&mut self, finished: Finished, now: Mono) -> Result<(), TablesError> {
+        let Finished { task, result, took } = finished;
+        let job = match task.0 {
+            Kind::Scrub(check) => {
+                self.scrubber.checked(&check, result, now);
+                self.check_at = self.check_at.min(self.scrubber.due().unwrap_or(self.check_at));
+                return Ok(());
+            }
+            Kind::Merge(job) => job,
+        };
+        self.running.retain(|running| !Arc::ptr_eq(running, &job));
+        self.may_plan = true;
+        let fits = result != Err(TablesError::Full);
+        self.done.push(Done::Merged { fits, took });
+        if !fits {
+            self.failure = Some((job.need() / 2, now + FAILURE_MEMORY));
+            self.may_plan = job.need() > 0;
+            return Ok(());
+        }
+        if let Purge::Running(left) = self.purge {
+            self.purge = left.checked_sub(job.cost).map_or(Purge::None, Purge::Running);
+        }
+        result
     }
 
     /// When there is something to do, if nothing new comes.
-    pub fn due(&self) -> Option<Mono> {
-        self.plan().into_iter().flatten().map(|(_, at)| at).min()
+    pub fn due(&self) -> Mono {
+        let times = self.agenda().into_iter().flatten().map(|(_, at)| at);
+        times.min().expect("a check is always due")
     }
 
-    /// Does one thing that is due; `clock` tells the time, as it goes on meanwhile.
+    /// Does one thing that is due. `clock` tells the time as it goes on meanwhile.
     pub fn work(
         &mut self,
         tables: &dyn Tables,
         clock: &dyn Fn() -> Mono,
     ) -> Result<(), TablesError> {
-        AtWork { upkeep: self, tables, clock }.work()?;
-        let room = match self.full {
-            false => Room::Ample,
-            true if tables.has_half_headroom() => Room::Headroom,
-            true => Room::Reserve,
-        };
-        if std::mem::replace(&mut self.room, room) != room {
-            // It comes first, since the node keeps less of its log after a flush on a full disk.
-            self.done.insert(0, Done::Room(room));
+        let (store, now) = (tables.store(), clock());
+        match self.retention.take() {
+            Some(retention) => tables.retain(&retention),
+            None => store.sweep(),
         }
+        let due = self.agenda().into_iter().flatten().find(|(_, at)| *at <= now);
+        match due.map(|(work, _)| work) {
+            Some(Work::Flush) => self.write_out(tables, clock)?,
+            Some(Work::Lend) => {
+                self.lend(store, self.log_needs)?;
+                self.log_has = true;
+            }
+            Some(Work::Plan) => self.plan(tables, clock)?,
+            Some(Work::Check) => self.check(store, now)?,
+            None => {}
+        }
+        self.tell_changes(store);
         Ok(())
     }
 
-    fn set_full(&mut self, full: bool, now: Mono) {
-        if self.full != full {
-            self.full = full;
-            self.merge_at = now;
-        }
-    }
-}
-
-/// While something is done.
-struct AtWork<'a> {
-    upkeep: &'a mut Upkeep,
-    tables: &'a dyn Tables,
-    clock: &'a dyn Fn() -> Mono,
-}
-
-impl AtWork<'_> {
-    fn now(&self) -> Mono {
-        (self.clock)()
+    /// What there is to do, the most urgent first, and when it may be done.
+    ///
+    /// The log comes after flushes, which free it without being lent anything. Planning is quick, and
+    /// keeps the other threads busy during a flush. On a full disk it includes the merge, and comes last.
+    fn agenda(&self) -> [Option<(Work, Mono)>; 5] {
+        let waits = self.told.1 >= 100 && !self.running.is_empty();
+        let flush = (!self.flushes.is_empty() && !waits).then_some((Work::Flush, self.flush_at));
+        let is_blocked = self.log_needs > 0 && !self.log_has && self.flushes.is_empty();
+        let lend = is_blocked.then_some((Work::Lend, self.flush_at));
+        let threads = if self.is_full { 1 } else { self.threads };
+        let plan = (self.may_plan && self.running.len() < threads).then_some((Work::Plan, Mono(0)));
+        let (early, late) = if self.is_full { (None, plan) } else { (plan, None) };
+        [early, flush, lend, Some((Work::Check, self.check_at)), late]
     }
 
-    fn work(&mut self) -> Result<(), TablesError> {
-        let now = self.now();
-        let may_refill = self.upkeep.full && !self.upkeep.log_has && self.upkeep.refill_at <= now;
-        if may_refill && self.tables.has_ample_room() {
-            return self.refill();
-        }
-        let due = self.upkeep.plan().into_iter().flatten().find(|(_, at)| *at <= now);
-        match due.map(|(work, _)| work) {
-            Some(Work::Flush) => self.flush(),
-            Some(Work::Lend) => self.lend_to_log(),
-            Some(Work::Merge) => self.merge(),
-            Some(Work::Tend) => self.tend(),
-            None => Ok(()),
-        }
-    }
-
-    fn flush(&mut self) -> Result<(), TablesError> {
-        let Some(job) = self.upkeep.flushes.front() else { return Ok(()) };
-        let bytes = job.rows.bytes() as u64;
-        if self.upkeep.full {
-            self.lend(bytes + bytes / 8 + self.upkeep.table_bytes)?;
-        }
-        let mut written = self.write_out();
-        if written == Err(TablesError::Full) {
-            self.upkeep.done.push(Done::Unfit);
-            if self.lend(u64::MAX)? > 0 {
-                written = self.write_out();
-            }
-        }
-        if written == Err(TablesError::Full) {
-            self.upkeep.set_full(true, self.now());
-            self.upkeep.flush_at = self.now() + FULL_PAUSE;
+    fn write_out(
+        &mut self,
+        tables: &dyn Tables,
+        clock: &dyn Fn() -> Mono,
+    ) -> Result<(), TablesError> {
+        let job = self.flushes.front().expect("a flush is due").clone();
+        let (store, started) = (tables.store(), clock());
+        let (bytes, promised) = (job.rows.bytes() as u64, self.promised_bytes());
+        if promised > 0 && store.space().free < promised + bytes + overhead_bytes(store) {
+            // The running merges were planned with that room, and are about to release it.
+            self.flush_at = started + REFILL_PAUSE;
             return Ok(());
         }
-        written?;
-        if !self.upkeep.full {
-            // The new table may have taken the headroom, and the next flush may be waiting already.
-            return self.tend();
+        if self.is_full {
+            self.lend_for(store, bytes)?;
         }
-        self.upkeep.tend_at = self.now() + MERGE_REQUEST_PAUSE;
-        Ok(())
-    }
-
-    fn write_out(&mut self) -> Result<(), TablesError> {
-        let Some(job) = self.upkeep.flushes.front() else { return Ok(()) };
-        let started = self.now();
         // An iterator over a memtable owns nothing; only its type can't say so, and `ingest` asks
         // that the iterator lives no less than what it yields.
-        let mut rows = ManuallyDrop::new(job.rows.rows());
-        let generation = self.tables.ingest(&mut *rows)?;
-        let took = Duration::from_nanos(self.now().since(started));
-        self.upkeep.done.push(Done::Flushed { id: job.id, generation, took });
-        self.upkeep.flushes.pop_front();
-        Ok(())
-    }
-
-    /// Merges a piece. A merge needs room for its outcome before it gives its sources back, so on a
-    /// full disk it has the reserve.
-    fn merge(&mut self) -> Result<(), TablesError> {
-        let Some(merge) = self.upkeep.compact.take() else { return Ok(()) };
-        if self.upkeep.full {
-            self.lend(u64::MAX)?;
-        }
-        let may_purge = !self.upkeep.full && self.upkeep.purge_at <= self.now();
-        let merged = Merge { may_purge, ..merge }.run(self.tables, self.clock);
-        self.upkeep.merged(merged, self.now())
-    }
-
-    fn tend(&mut self) -> Result<(), TablesError> {
-        let reserved = self.tables.tend()?;
-        let (now, upkeep) = (self.now(), &mut *self.upkeep);
-        upkeep.reserved = reserved;
-        match reserved {
-            Reserved::Whole => upkeep.set_full(false, now),
-            Reserved::Growing => upkeep.tend_at = if upkeep.full { now } else { now + TEND_PAUSE },
-            Reserved::Short => {
-                upkeep.set_full(true, now);
-                upkeep.tend_at = now + FULL_PAUSE;
+        let ingest = || tables.ingest(&mut *ManuallyDrop::new(job.rows.rows()));
+        let mut written = ingest();
+        if written == Err(TablesError::Full) {
+            self.done.push(Done::Unfit);
+            if self.lend(store, u64::MAX)? > 0 {
+                written = ingest();
             }
         }
-        Ok(())
-    }
-
-    /// Puts back all of the reserve at once, before anything can borrow it again.
-    fn refill(&mut self) -> Result<(), TablesError> {
-        self.tend()?;
-        while self.upkeep.reserved == Reserved::Growing {
-            self.tend()?;
+        let now = clock();
+        self.may_plan = true;
+        if written == Err(TablesError::Full) {
+            self.flush_at = now + CHECK_PERIOD;
+            return Ok(());
         }
-        if self.upkeep.full {
-            // A quota may allow less than the file system has.
-            self.upkeep.refill_at = self.now() + MERGE_RETRY;
+        let took = Duration::from_nanos(now.since(started));
+        self.done.push(Done::Flushed { id: job.id, generation: written?, took });
+        self.flushes.pop_front();
+        self.flushed_at = now;
+        if self.purge == Purge::AfterNextFlush && self.flushes.is_empty() {
+            self.purge = Purge::Running(2 * store.newest().1.bytes());
         }
+        // The next flush may be waiting already.
+        self.is_full |= !store.space().has_headroom();
         Ok(())
     }
 
-    fn lend_to_log(&mut self) -> Result<(), TablesError> {
-        self.lend(self.upkeep.log_needs)?;
-        self.upkeep.log_has = true;
+    /// The space that the running merges may take.
+    fn promised_bytes(&self) -> u64 {
+        self.running.iter().map(|job| job.need()).sum()
+    }
+
+    fn urgency(&self, space: Space, now: Mono) -> Urgency {
+        match self.purge {
+            _ if self.is_full => Urgency::Full,
+            Purge::Running(_) => Urgency::Purge,
+            _ if self.flushed_at + IDLE_AFTER <= now || space.spare() < space.headroom => {
+                Urgency::Idle
+            }
+            _ => Urgency::Busy,
+        }
+    }
+
+    fn plan(&mut self, tables: &dyn Tables, clock: &dyn Fn() -> Mono) -> Result<(), TablesError> {
+        let (store, now) = (tables.store(), clock());
+        let (space, dead) = (store.space(), store.dead());
+        let room = match self.is_full {
+            true => space.free.saturating_add(space.reserve).saturating_sub(overhead_bytes(store)),
+            // The other half is for the flushes and the log.
+            false => (space.free / 2).saturating_sub(self.promised_bytes()),
+        };
+        self.planned_with = self.urgency(space, now);
+        let situation = Situation {
+            file_bytes_max: store.options.file_bytes_max,
+            urgency: self.planned_with,
+            room: self.failure.map_or(room, |(most, _)| room.min(most)),
+            is_last_thread: !self.is_full
+                && self.threads > 1
+                && self.running.len() + 1 == self.threads,
+            dead: &dead,
+            running: self.running.iter().map(|job| &**job).collect(),
+            held: if self.is_full { store.held() } else { BTreeSet::new() },
+        };
+        let Some(job) = planner::plan(&store.newest().1, &situation).map(Arc::new) else {
+            self.may_plan = false;
+            if self.running.is_empty() && matches!(self.purge, Purge::Running(_)) {
+                self.purge = Purge::None;
+            }
+            if self.is_full {
+                self.check_at = self.check_at.min(now + REFILL_PAUSE);
+            }
+            return Ok(());
+        };
+        self.running.push(job.clone());
+        if !self.is_full {
+            self.tasks.push(Task(Kind::Merge(job)));
+            return Ok(());
+        }
+        self.lend_for(store, job.need())?;
+        let mut finished = Task(Kind::Merge(job)).run(tables, clock);
+        if finished.result == Err(TablesError::Full) && self.lend(store, u64::MAX)? > 0 {
+            finished = finished.task.run(tables, clock);
+        }
+        self.finished(finished, clock())
+    }
+
+    fn check(&mut self, store: &Store, now: Mono) -> Result<(), TablesError> {
+        self.check_at = now + CHECK_PERIOD;
+        self.may_plan |= self.failure.take_if(|(_, until)| *until <= now).is_some();
+        let space = store.space();
+        // What the merges of a full disk free late would be room that nobody could use. But they can
+        // go on for minutes, so the reserve comes first if the disk has ample room without them.
+        let is_ample = space.spare() >= space.reserve_wanted && self.failure.is_none();
+        if !self.log_has && (!self.is_full || !self.may_plan || is_ample) {
+            self.refill(store, now)?;
+        }
+        let stats = store.stats();
+        if self.purge == Purge::None && store.passed.load(Ordering::Relaxed) > stats.rows {
+            // These reads have cost as much as the merges will.
+            store.passed.store(0, Ordering::Relaxed);
+            self.purge = Purge::Running(stats.disk_bytes);
+        }
+        let space = store.space();
+        self.may_plan |= self.urgency(space, now) > self.planned_with;
+        self.tasks.extend(self.scrubber.next(store, now).map(|check| Task(Kind::Scrub(check))));
+        self.report(store, stats, space.spare());
         Ok(())
     }
 
-    /// Gives so much of the reserve to what comes next, or to the log; how much it was.
-    fn lend(&mut self, bytes: u64) -> Result<u64, TablesError> {
-        let lent = self.tables.lend(bytes)?;
-        let (now, upkeep) = (self.now(), &mut *self.upkeep);
-        upkeep.reserved = Reserved::Growing;
-        upkeep.set_full(true, now);
+    fn refill(&mut self, store: &Store, now: Mono) -> Result<(), TablesError> {
+        let mut is_whole = store.refill();
+        while self.is_full && is_whole == Ok(false) {
+            is_whole = store.refill();
+        }
+        let space = store.space();
+        self.is_full = match is_whole {
+            Ok(true) => !space.has_headroom(),
+            Ok(false) => {
+                self.check_at = now + REFILL_PAUSE;
+                false
+            }
+            Err(TablesError::Full) => {
+                if space.has_headroom() {
+                    self.failure = Some((u64::MAX, now + FAILURE_MEMORY));
+                }
+                true
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(())
+    }
+
+    /// Lends what the disk lacks for files of so many bytes.
+    fn lend_for(&mut self, store: &Store, bytes: u64) -> Result<u64, TablesError> {
+        self.lend(store, (bytes + overhead_bytes(store)).saturating_sub(store.space().free))
+    }
+
+    /// Gives up to so much of the reserve to what comes next, and returns how much it was.
+    fn lend(&mut self, store: &Store, bytes: u64) -> Result<u64, TablesError> {
+        let lent = store.lend(bytes)?;
+        self.may_plan |= !std::mem::replace(&mut self.is_full, true);
         if lent > 0 {
-            upkeep.done.push(Done::Lent(lent));
+            self.done.push(Done::Lent(lent));
         }
         Ok(lent)
     }
+
+    fn report(&mut self, store: &Store, stats: TablesStats, spare_bytes: u64) {
+        let damage = self.scrubber.damage();
+        let is_known = |told: &Arc<Report>| {
+            let is_near = told.spare_bytes.abs_diff(spare_bytes) <= spare_bytes / 32;
+            told.stats == stats && told.damage == damage && is_near
+        };
+        if !self.told.2.as_ref().is_some_and(is_known) {
+            let report =
+                Arc::new(Report { stats, live_bytes: live_bytes(store), spare_bytes, damage });
+            self.told.2 = Some(report.clone());
+            self.done.push(Done::Report(report));
+        }
+    }
+
+    fn tell_changes(&mut self, store: &Store) {
+        let room = if self.is_full { store.space().room_when_full() } else { Room::Ample };
+        if std::mem::replace(&mut self.told.0, room) != room {
+            // It comes first, since the node keeps less of its log after a flush on a full disk.
+            self.done.insert(0, Done::Room(room));
+        }
+        // Slowing the writers helps only while there is a merge that can catch up.
+        let debt = match !self.is_full && (self.may_plan || !self.running.is_empty()) {
+            true => planner::debt_percent(&store.newest().1, store.options.file_bytes_max),
+            false => 0,
+        };
+        if std::mem::replace(&mut self.told.1, debt) != debt {
+            self.done.push(Done::Debt(debt));
+        }
+    }
+}
+
+/// About what a change takes besides its rows: a manifest, and the last pages of its files.
+fn overhead_bytes(store: &Store) -> u64 {
+    store.medium.manifest_bytes() + store.options.file_bytes_max / 256
+}
+
+fn live_bytes(store: &Store) -> BTreeMap<u64, u64> {
+    let mut sums = BTreeMap::<u64, (u64, u64)>::new();
+    for part in store.newest().1.files().flat_map(|file| &file.summary.parts) {
+        let (bytes, garbage) = sums.entry(part.id).or_default();
+        (*bytes, *garbage) = (*bytes + part.bytes, *garbage + part.garbage);
+    }
+    sums.into_iter().map(|(id, (bytes, garbage))| (id, bytes.saturating_sub(garbage))).collect()
 }

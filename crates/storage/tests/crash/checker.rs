@@ -52,7 +52,7 @@ fn beginning(kind: Kind, scratch: &Scratch, with_past: bool) -> Beginning {
             past.iter().for_each(|step| run.step(*step));
             let rows = run.applied.clone();
             drop(run);
-            Beginning { image: memory.disk.image(), tables: memory.tables.model.image(), rows }
+            Beginning { image: memory.disk.image(), tables: memory.tables.model.reopened(), rows }
         }
         Kind::Lsm => {
             let folder = scratch.folder("begin");

@@ -1,15 +1,16 @@
-//! Each `open` and `fsync` of flushes, merges and folds fails in turn, and whoever uses the tables
+//! Each `open`, write, sync and rename of flushes and merges fails in turn, and whoever uses the tables
 //! goes on. The next start must find every run that was acknowledged.
 
-use crate::place::{Rows, Scratch, ingest, live_rows, lsm_options, overlapping_run, read_rows};
+use crate::place::{
+    Rows, Scratch, ingest, live_rows, lsm_options, overlapping_run, read_rows, settle,
+};
 use crate::platter::Image;
 use crate::record;
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::ffi::c_int;
 use std::ops::Range;
 use std::path::Path;
-use underpin_storage::tables::{LsmOptions, LsmTables, Tables, TablesError};
+use underpin_storage::tables::{LsmTables, TablesError, TablesOptions};
 
 const EIO: c_int = 5;
 const ENOSPC: c_int = 28;
@@ -36,23 +37,20 @@ pub fn next() -> Option<c_int> {
 /// What is done to tables that have the runs before `runs` already.
 struct History {
     runs: Range<u64>,
-    options: LsmOptions,
-    is_full: bool,
+    options: TablesOptions,
 }
 
 #[test]
 fn failed_flushes_and_merges_lose_nothing() {
     // A second fault may hit the next manifest while it overwrites the one that was published.
     let faults = [(0, EIO), (0, ENOSPC), (6, ENOSPC), (9, EIO), (10, ENOSPC)];
-    for is_full in [false, true] {
-        fail_every_call(&History { runs: 2..5, options: lsm_options(), is_full }, &faults);
-    }
+    fail_every_call(&History { runs: 4..7, options: lsm_options() }, &faults);
 }
 
 #[test]
-fn failed_folds_lose_nothing() {
-    let options = LsmOptions { fresh_runs: u8::MAX, ..lsm_options() };
-    fail_every_call(&History { runs: 64..65, options, is_full: false }, &[(0, EIO), (0, ENOSPC)]);
+fn failed_merges_of_many_files_lose_nothing() {
+    let options = TablesOptions { file_bytes_max: 1 << 10, ..lsm_options() };
+    fail_every_call(&History { runs: 3..5, options }, &[(0, EIO), (0, ENOSPC)]);
 }
 
 /// Each of `kinds` says how many calls later a second one fails, and with which error both do.
@@ -79,9 +77,6 @@ fn fail_every_call(history: &History, kinds: &[(u32, c_int)]) {
 fn play(history: &History, path: &Path, image: &Image, faults: Faults) -> (u32, bool) {
     record::restore(path, image);
     let tables = LsmTables::open(path, history.options.clone()).unwrap();
-    if history.is_full {
-        tables.lend(0).unwrap();
-    }
     // The rows that the next start may find, since a run whose flush stops the node may be there.
     let mut possible: Vec<Rows> = vec![live_rows((0..history.runs.start).map(overlapping_run))];
     let mut stops = false;
@@ -94,7 +89,7 @@ fn play(history: &History, path: &Path, image: &Image, faults: Faults) -> (u32, 
             Err(TablesError::Full) => {}
             Err(_) => possible.extend(with_run),
         }
-        let merged = tables.compact(tables.generation(), &BTreeSet::new());
+        let merged = settle(&tables);
         stops |=
             [flushed.err(), merged.err()].into_iter().flatten().any(|it| it != TablesError::Full);
     }

@@ -12,6 +12,7 @@
 //!   `lsm-tree`, whose system calls [`record`] notes and whose images are real files.
 //! - [`format`]: making a data directory.
 //! - [`many_runs`]: tables with more runs than a manifest can count.
+//! - [`previous_release`]: release 0.3.0 opens our tables after any crash, and we open its.
 //! - [`faults`]: no crash, but system calls that fail.
 //!
 //! How many images is said by `UNDERPIN_CRASH_IMAGES`; `cargo xtask crash` asks for the full number. A
@@ -36,6 +37,7 @@ mod many_runs;
 mod memory;
 mod place;
 mod platter;
+mod previous_release;
 mod record;
 mod store;
 

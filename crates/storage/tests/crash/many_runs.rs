@@ -1,18 +1,17 @@
 //! A manifest has one byte for a level's number of runs. We never exceed it, and open the tables in
 //! which release 0.3.0 did.
 
-use crate::place::{Scratch, ingest, live_rows, lsm_options, overlapping_run, read_rows};
+use crate::place::{Scratch, ingest, live_rows, lsm_options, overlapping_run, read_rows, settle};
 use crate::platter::{Plan, Platter};
 use crate::record::{self, Recording};
 use lsm_tree::{AbstractTree, AnyTree, Config, SequenceNumberCounter};
-use std::collections::BTreeSet;
 use std::path::Path;
-use underpin_storage::tables::{LsmOptions, LsmTables, Tables, TablesError};
+use underpin_storage::tables::{LsmTables, Tables, TablesError};
 
 /// The runs below the fresh ones.
 const MERGED: u64 = 40;
 
-fn library(path: &Path) -> lsm_tree::Result<AnyTree> {
+pub fn library(path: &Path) -> lsm_tree::Result<AnyTree> {
     Config::new(path, SequenceNumberCounter::new(1), SequenceNumberCounter::default()).open()
 }
 
@@ -42,7 +41,7 @@ fn assert_has_runs(tables: &dyn Tables, runs: u64) {
 
 #[test]
 fn tables_whose_manifest_has_overflowed_open_whole() {
-    for fresh_runs in [255, 256, 267, 515] {
+    for fresh_runs in [255, 256, 260, 267, 515] {
         let (scratch, runs) = (Scratch::new(), MERGED + fresh_runs);
         let path = scratch.folder("tables").0;
         write_as_0_3(&path, fresh_runs);
@@ -53,7 +52,7 @@ fn tables_whose_manifest_has_overflowed_open_whole() {
 
         library(&path).expect("the previous release reads the manifest");
         let tables = LsmTables::open(&path, lsm_options()).unwrap();
-        while tables.compact(tables.generation(), &BTreeSet::new()).unwrap().more {}
+        settle(&tables).unwrap();
         assert_has_runs(&tables, runs + 1);
         tables.verify().unwrap();
     }
@@ -75,7 +74,7 @@ fn an_overflowed_manifest_with_a_missing_file_is_refused_and_nothing_is_deleted(
 fn every_crash_while_an_overflowed_manifest_is_repaired_is_recovered_from() {
     let scratch = Scratch::new();
     let (path, crashed) = (scratch.folder("tables").0, scratch.folder("crashed").0);
-    write_as_0_3(&path, 256);
+    write_as_0_3(&path, 267);
     let recording = Recording::begin(&path);
     drop(LsmTables::open(&path, lsm_options()).unwrap());
     let (mut platter, ops) = recording.end();
@@ -84,7 +83,7 @@ fn every_crash_while_an_overflowed_manifest_is_repaired_is_recovered_from() {
         platter.images(&Plan { limit: 8, samples: 8, torn: true, seed: 1 }, |image| {
             images += 1;
             record::restore(&crashed, &image);
-            assert_has_runs(&LsmTables::open(&crashed, lsm_options()).unwrap(), MERGED + 256);
+            assert_has_runs(&LsmTables::open(&crashed, lsm_options()).unwrap(), MERGED + 267);
         });
     };
     for op in &ops {
@@ -98,25 +97,21 @@ fn every_crash_while_an_overflowed_manifest_is_repaired_is_recovered_from() {
 }
 
 #[test]
-fn runs_that_no_merge_takes_are_folded_once_their_reader_is_gone() {
+fn flushes_wait_for_a_merge_when_the_manifest_can_list_no_more_runs() {
     let scratch = Scratch::new();
     let path = scratch.folder("tables").0;
-    let options = LsmOptions { fresh_runs: u8::MAX, ..lsm_options() };
-    let tables = LsmTables::create(&path, options.clone()).unwrap();
-    // No generation is given up, as during a backup.
+    let tables = LsmTables::create(&path, lsm_options()).unwrap();
     let fit = (0..300).take_while(|number| ingest(&tables, &overlapping_run(*number)).is_ok());
-    assert_eq!(fit.count(), 255);
-    assert_eq!(ingest(&tables, &overlapping_run(255)), Err(TablesError::Full));
-    drop(tables);
-
-    let tables = LsmTables::open(&path, options.clone()).unwrap();
-    for number in 255..400 {
-        let generation = ingest(&tables, &overlapping_run(number)).unwrap();
-        assert!(!tables.compact(generation, &BTreeSet::new()).unwrap().more);
+    assert_eq!(fit.count(), 261, "255 in the first level, and one in each of the others");
+    assert_eq!(ingest(&tables, &overlapping_run(261)), Err(TablesError::Full));
+    library(&path).expect("the previous release reads the manifest");
+    for number in 261..300 {
+        settle(&tables).unwrap();
+        ingest(&tables, &overlapping_run(number)).unwrap();
         assert_has_runs(&tables, number + 1);
     }
     let files = std::fs::read_dir(path.join("tables")).unwrap().count();
-    assert!(files <= 64 && files == tables.stats().tables, "{files} files");
+    assert!(files <= 16 && files == tables.stats().tables, "{files} files");
     drop(tables);
-    assert_has_runs(&LsmTables::open(&path, options).unwrap(), 400);
+    assert_has_runs(&LsmTables::open(&path, lsm_options()).unwrap(), 300);
 }

@@ -10,19 +10,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use underpin_storage::disk::{Disk, RealDisk};
 use underpin_storage::tables::{
-    Compacted, Direction, LsmOptions, LsmTables, ModelTables, Run, Tables, TablesError,
-    TablesStats, Visitor,
+    Direction, Job, LsmTables, ModelTables, Retention, Run, Store, Tables, TablesError,
+    TablesOptions, Urgency,
 };
 use underpin_storage::wal::Wal;
 
 /// Small files that are merged early.
-pub fn lsm_options() -> LsmOptions {
-    LsmOptions {
-        cache_bytes: 1 << 16,
-        table_bytes: 4 << 10,
-        fresh_runs: 2,
-        ..LsmOptions::default()
-    }
+pub fn lsm_options() -> TablesOptions {
+    TablesOptions { cache_bytes: 1 << 16, file_bytes_max: 64 << 10, ..TablesOptions::default() }
 }
 
 /// Where a store lives.
@@ -44,8 +39,8 @@ impl Memory {
         let disk = NotedDisk::of(image);
         let tables = NotedTables {
             disk: disk.clone(),
-            versions: Arc::new(Mutex::new(vec![(0, tables.image())])),
-            model: tables.image(),
+            versions: Arc::new(Mutex::new(vec![(0, tables.reopened())])),
+            model: tables.reopened(),
         };
         Memory { disk, tables }
     }
@@ -71,7 +66,7 @@ pub struct NotedTables {
 
 impl NotedTables {
     fn note(&self) {
-        let version = (self.disk.noted(), self.model.image());
+        let version = (self.disk.noted(), self.model.reopened());
         self.versions.lock().expect("nobody panics with it").push(version);
     }
 
@@ -80,43 +75,29 @@ impl NotedTables {
         let versions = self.versions.lock().expect("nobody panics with it");
         let sure = versions.iter().rev().find(|(at, _)| *at < done.max(1));
         let open = versions.iter().filter(|(at, _)| *at == done && done > 0);
-        sure.into_iter().chain(open).map(|(_, tables)| tables.image()).collect()
+        sure.into_iter().chain(open).map(|(_, tables)| tables.reopened()).collect()
     }
 }
 
 impl Tables for NotedTables {
+    fn store(&self) -> &Store {
+        self.model.store()
+    }
+
     fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
         let generation = self.model.ingest(run)?;
         self.note();
         Ok(generation)
     }
 
-    fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
-        self.model.get(keys, generation)
+    fn retain(&self, retention: &Retention) {
+        self.model.retain(retention);
     }
 
-    fn scan(
-        &self,
-        range: &KeyRange,
-        direction: Direction,
-        generation: u64,
-        visit: Visitor<'_>,
-    ) -> Result<(), TablesError> {
-        self.model.scan(range, direction, generation, visit)
-    }
-
-    fn compact(&self, oldest: u64, dead: &BTreeSet<u64>) -> Result<Compacted, TablesError> {
-        let compacted = self.model.compact(oldest, dead)?;
+    fn merge(&self, job: &Job) -> Result<(), TablesError> {
+        self.model.merge(job)?;
         self.note();
-        Ok(compacted)
-    }
-
-    fn generation(&self) -> u64 {
-        self.model.generation()
-    }
-
-    fn stats(&self) -> TablesStats {
-        self.model.stats()
+        Ok(())
     }
 }
 
@@ -167,6 +148,11 @@ pub fn live_rows(runs: impl IntoIterator<Item = Rows>) -> Rows {
 
 pub fn ingest(tables: &dyn Tables, run: &Rows) -> Result<u64, TablesError> {
     tables.ingest(&mut run.iter().map(|(key, value)| (key, value.as_ref())))
+}
+
+/// Merges as an idle node does whose readers have all ended.
+pub fn settle(tables: &dyn Tables) -> Result<(), TablesError> {
+    tables.compact(&Retention::since(tables.generation(), BTreeSet::new()), Urgency::Idle)
 }
 
 /// The rows of the newest generation, on which reads of the range and of each key must agree.

@@ -314,6 +314,9 @@ pub unsafe extern "C" fn open64(path: *const c_char, flags: c_int, mode: c_uint)
 /// As libc's.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn write(fd: c_int, bytes: *const c_void, count: usize) -> isize {
+    if fails() {
+        return -1;
+    }
     // SAFETY: it takes and returns numbers.
     let offset = with(|_| unsafe { lseek64(fd, 0, SEEK_CUR) }).unwrap_or(-1);
     let written =
@@ -378,6 +381,9 @@ pub unsafe extern "C" fn fsync(fd: c_int) -> c_int {
 /// As libc's.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn fdatasync(fd: c_int) -> c_int {
+    if fails() {
+        return -1;
+    }
     let done = real!("fdatasync", extern "C" fn(c_int) -> c_int)(fd);
     if done == 0 {
         with(|recorder| recorder.syncs(fd));
@@ -389,6 +395,9 @@ pub unsafe extern "C" fn fdatasync(fd: c_int) -> c_int {
 /// As libc's.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn rename(from: *const c_char, to: *const c_char) -> c_int {
+    if fails() {
+        return -1;
+    }
     with(Recorder::catch_up);
     let done = real!("rename", extern "C" fn(*const c_char, *const c_char) -> c_int)(from, to);
     if done == 0 {

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use underpin_storage::engine::{Engine, EngineOptions, FlushJob, Limit};
-use underpin_storage::tables::{RangeLimit, Tables};
+use underpin_storage::tables::{RangeLimit, Retention, Tables, Urgency};
 use underpin_storage::wal::{Record, Recovered, Wal};
 
 /// What a client can see.
@@ -203,12 +203,8 @@ impl Store {
     }
 
     pub fn merge(&mut self) -> Result<(), String> {
-        loop {
-            let compacted = self.tables.compact(self.engine.oldest_generation(), &self.dead);
-            if !compacted.map_err(|error| error.to_string())?.more {
-                return Ok(());
-            }
-        }
+        let retention = Retention::since(self.engine.oldest_generation(), self.dead.clone());
+        self.tables.compact(&retention, Urgency::Idle).map_err(|error| error.to_string())
     }
 
     /// The rows come in pieces, and a flush may fall between two of them.

@@ -126,6 +126,7 @@ pub fn copy(
     progress: &mut Progress,
 ) -> Result<(), Failed> {
     let mut count = 0;
+    snapshot.is_read_once = true;
     for (shard, bucket) in shards(snapshot, buckets) {
         let mut block = Block::default();
         let mut write = |keys: Vec<Key>| {

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// Nodes are told so often that somebody still reads; they forget after a minute.
 const KEEP: Duration = Duration::from_secs(10);
+/// They are told so often how far a shard is copied.
+const DONE: Duration = Duration::from_secs(1);
 /// Values that are asked for at once, of those that are too large for a page.
 const VALUES: usize = 4;
 /// Slices of one that is too large for that have about so many bytes.
@@ -37,6 +39,9 @@ pub struct SnapshotRead {
     pub log_ends: BTreeMap<LogId, u64>,
     /// Whether the slices of a collection are joined in memory.
     pub joins_slices: bool,
+    /// Whether no key is read again once it is [copied](SnapshotRead::copy). The nodes can then free
+    /// the space of the keys that have changed since.
+    pub is_read_once: bool,
     /// Whether a node has lost its part.
     pub is_lost: bool,
     /// Keys whose values a node gives out neither at once nor in slices.
@@ -82,6 +87,7 @@ impl SnapshotRead {
                 shards,
                 log_ends,
                 joins_slices: false,
+                is_read_once: false,
                 is_lost: false,
                 left_out: Vec::new(),
                 kept: Instant::now(),
@@ -179,8 +185,12 @@ impl SnapshotRead {
     ) -> Result<(), Failed> {
         // No value of DUMP is empty.
         let is_bare = |key: &Key| key.kind != STRING && key.value.is_empty();
-        let mut from = Some(Bytes::new());
+        let (mut from, mut told) = (Some(Bytes::new()), Instant::now());
         while let Some(place) = from {
+            if told.elapsed() >= DONE && !place.is_empty() {
+                told = Instant::now();
+                self.give_up(client, of, &place);
+            }
             let found;
             (found, from) = self.page(client, of, &place)?;
             let bare = found.iter().filter(|key| is_bare(key));
@@ -201,7 +211,16 @@ impl SnapshotRead {
                 }
             }
         }
+        self.give_up(client, of, &[]);
         Ok(())
+    }
+
+    /// Tells a node that the keys before a place are copied, or all if that is empty.
+    fn give_up(&self, client: &mut Client, (shard, bucket): (Shard, u16), until: &[u8]) {
+        if self.is_read_once {
+            // It only saves space, and the previous release does not know it.
+            drop(client.call(&self.ask("DONE", shard, bucket, until)));
+        }
     }
 
     /// Looks for keys, each in one shard. A collection with many elements comes without its value.

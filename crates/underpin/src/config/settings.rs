@@ -776,7 +776,7 @@ const BUILT_IN: &[Setting] = &[
         default: "",
         about: &[
             "Recent writes are flushed from memory to a table when they reach this size. If a",
-            "slow disk lets four times as much build up, writes get TRYAGAIN. If unset, it is",
+            "slow disk lets twice as much build up, writers are slowed down. If unset, it is",
             "1/128 of `memory_bytes`, but between 32 and 128 MiB.",
         ],
     },
@@ -789,6 +789,17 @@ const BUILT_IN: &[Setting] = &[
         about: &[
             "They are also flushed when a shard's log reaches this size. A restarted node must",
             "replay about this much before it serves requests.",
+        ],
+    },
+    Setting {
+        full_name: "storage.scrub_interval_ms",
+        section: "storage",
+        key: "scrub_interval_ms",
+        kind: Kind::Number(1_000, 1 << 40),
+        default: "86400000",
+        about: &[
+            "A node checks each table file for damage once in this time. It reads at most 16 MiB a",
+            "second for that, so very large tables take longer.",
         ],
     },
     Setting {
@@ -911,8 +922,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["automatic", "manual"]),
         default: "automatic",
         about: &[
-            "With `manual` on any node, the cluster writes only what the previous release can read",
-            "until you run `underpin upgrade finalize`, so nodes can go back to that release.",
+            "Nodes can go back to the previous release until an upgrade is finalized. That happens",
+            "when each node has run the new one for a day. With `manual` on any node, it waits for",
+            "`underpin upgrade finalize`.",
         ],
     },
     Setting {

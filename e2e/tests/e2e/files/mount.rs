@@ -27,8 +27,6 @@ fn deep_a_large_source_tree_is_built_on_a_mount() {
 }
 
 fn run(tests: &[&str], sources: &str) {
-    if std::fs::File::open("/dev/fuse").is_err() {
-        return println!("skipped: this machine has no FUSE");
-    }
+    std::fs::File::open("/dev/fuse").expect("FUSE; without it, name this test in UNDERPIN_SKIP");
     succeed(FileServers::start(1, "").pytest(tests[0]).args(&tests[1..]).env("SOURCES", sources));
 }

@@ -117,10 +117,7 @@ fn deep_a_page_among_a_million_keys_costs_what_it_does_among_a_thousand() {
 fn deep_full_disks_refuse_uploads_and_leave_the_rest_working() {
     let folder = Folder::new("files-disks");
     let disk = |node: char| folder.join(&format!("disk{node}"));
-    let _mounts = match "123".chars().map(|node| Mount::new(&disk(node))).collect() {
-        Ok::<Vec<Mount>, _>(mounts) => mounts,
-        Err(why) => return println!("skipped: no small disk can be mounted: {why}"),
-    };
+    let _mounts: Vec<Mount> = "123".chars().map(|node| Mount::new(&disk(node))).collect();
     let link = |home: &Path| {
         let data = disk(home.to_string_lossy().chars().last().unwrap()).join("data");
         fs::create_dir(&data).unwrap();

@@ -135,19 +135,17 @@ async fn a_deletion_that_stalls_at_any_step_spares_the_records_of_the_restored_t
 
 #[tokio::test(start_paused = true)]
 async fn a_deletion_that_stalls_before_its_commit_spares_the_topic_of_a_later_restore() {
-    let mut refusals = 0;
     for steps in 1.. {
         let (topics, to) = used_topic().await;
         let mut deletion = Box::pin(topics.catalog().delete("orders", None));
         assert!(run_steps(&mut deletion, steps).await.is_none());
         tokio::time::sleep(Duration::from_secs(5)).await;
         if before_restore(&topics, &[to.topic().id]).await.unwrap() == 1 {
-            return assert!(refusals > 0, "the deletion committed in its first step");
+            return assert!(steps > 1, "the deletion committed in its first step");
         }
         let error = deletion.await.unwrap_err().to_string();
         assert!(error.contains("before the last restore"), "after {steps} steps: {error}");
         assert_eq!(offsets(&to, 0, 10).await.0, [0], "after {steps} steps");
         topics.catalog().delete("orders", None).await.unwrap();
-        refusals += 1;
     }
 }

@@ -8,6 +8,7 @@
 //! UNDERPIN.MOMENT PAGE  view node shard bucket place     -> next place, [key, kind, expiry, value, key, …]
 //! UNDERPIN.MOMENT VALUE view node shard bucket key       -> nil, [key, kind, expiry, value]
 //! UNDERPIN.MOMENT VALUE … key first count                -> the same of these elements; empty behind the last
+//! UNDERPIN.MOMENT DONE  view node shard bucket place     -> 0; the keys before it, or all, are given up
 //! UNDERPIN.MOMENT KEEP  view node                        -> how many shards the node has of it
 //! UNDERPIN.MOMENT END   view node                        -> 0
 //! UNDERPIN.COPY 0 0                  -> view, shard, next cursor, [key, kind, expiry, value, key, …]
@@ -42,7 +43,7 @@ pub fn one_bucket(context: &Context, args: &[Bytes]) -> Plan {
     Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Format::Snapshot))
 }
 
-/// UNDERPIN.MOMENT OPEN … | RESUME … | PAGE … | VALUE … | KEEP … | END …
+/// UNDERPIN.MOMENT OPEN … | RESUME … | PAGE … | VALUE … | DONE … | KEEP … | END …
 pub fn all_buckets(args: &[Bytes]) -> Plan {
     let plain = |ask| Ok((Call::Leaderless(Box::new(ask)), Format::Kv(Shape::Plain)));
     match args {
@@ -73,6 +74,7 @@ pub fn all_buckets(args: &[Bytes]) -> Plan {
             let slice = Some((natural(from)?, natural(count)?));
             SnapshotStep::Value { shard, key: key.clone(), slice }
         }
+        [_, _, until] if is(word, "done") => SnapshotStep::Done { shard, until: until.clone() },
         [] if is(word, "keep") => SnapshotStep::Keep,
         [] if is(word, "end") => SnapshotStep::End,
         _ => return Err(SYNTAX),

@@ -89,6 +89,23 @@ pub(crate) enum Message {
     Subscribers { reset: bool, counts: Vec<Count> },
     /// Asks for all of those again. Only said to nodes that have sent some.
     AskSubscribers,
+    /// Said when it changes, and when a link comes up. This and the following are of version 0.4.
+    Disk(DiskState),
+    /// To a leader: this replica has no room to catch up.
+    NoRoom { shard: ShardId, replica: ReplicaId },
+    /// From the leader of the databases: this is the receiver's replica by a committed membership.
+    Successor(ReplicaId),
+    /// The client that has last used the snapshot of this name is gone.
+    ViewAbandoned(u64),
+}
+
+/// How a node's disk is doing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DiskState {
+    /// See [`throttle`](crate::core::throttle).
+    pub pressure: u8,
+    /// The scrubber has found a damaged table file.
+    pub is_damaged: bool,
 }
 
 /// Answers larger than this travel in parts of this size, in bytes: votes never wait behind them,
@@ -306,6 +323,24 @@ impl Message {
                 channels::encode_counts(counts, out);
             }
             Message::AskSubscribers => out.u8(25),
+            Message::Disk(state) => {
+                out.u8(26);
+                out.u8(state.pressure);
+                out.bool(state.is_damaged);
+            }
+            Message::NoRoom { shard, replica } => {
+                out.u8(27);
+                out.u64(shard.0);
+                out.u64(replica.0);
+            }
+            Message::Successor(replica) => {
+                out.u8(28);
+                out.u64(replica.0);
+            }
+            Message::ViewAbandoned(name) => {
+                out.u8(29);
+                out.u64(*name);
+            }
             Message::Load(load) => {
                 out.u8(21);
                 load.encode(out);
@@ -417,6 +452,10 @@ impl Message {
                 Message::Subscribers { reset: r.bool()?, counts: channels::decode_counts(&mut r)? }
             }
             25 => Message::AskSubscribers,
+            26 => Message::Disk(DiskState { pressure: r.u8()?, is_damaged: r.bool()? }),
+            27 => Message::NoRoom { shard: ShardId(r.u64()?), replica: ReplicaId(r.u64()?) },
+            28 => Message::Successor(ReplicaId(r.u64()?)),
+            29 => Message::ViewAbandoned(r.u64()?),
             BATCH => Message::Batch(decode_batch(&mut r)?),
             seen => return Err(DecodeError::unknown("peer message", seen)),
         };

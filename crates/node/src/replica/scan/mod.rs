@@ -16,6 +16,7 @@
 //! its deadline. Reads of named keys and pages of copies are bounded, and run to their end.
 
 mod range;
+mod readers;
 mod value;
 mod views;
 
@@ -65,6 +66,8 @@ pub(crate) struct Scans {
     /// The scans that look for expired keys, of which there are at most as many.
     postponed: usize,
     views: Views,
+    /// A client has given up keys. It has no page under way now, which would keep them.
+    pub has_given_up: bool,
 }
 
 #[derive(Debug)]
@@ -296,7 +299,11 @@ impl Scans {
             name => name,
         };
         let page = |view| WalkReply::Copy { view, shard, next: Cursor(0), found: Vec::new() };
-        let Some(view) = self.views.find(core.now.mono, name, shard) else {
+        let Some(view) = self
+            .views
+            .find(core.now.mono, name, shard)
+            .filter(|it| it.has_from(row::space(request.bucket), &[]))
+        else {
             return core.reply(origin, Ok(Reply::Walk(page(0))));
         };
         let walker = Walker::new(request, view.descriptor.applied.stamp);
@@ -319,8 +326,18 @@ impl Scans {
         let Walk::Snapshot { view: name, step } = &request.walk else { return };
         let (name, now) = (*name, core.now.mono);
         let said = |count: usize| Ok(Reply::Walk(WalkReply::Count(count as u64)));
-        let shard = match step {
-            SnapshotStep::Page { shard, .. } | SnapshotStep::Value { shard, .. } => *shard,
+        let space = row::space(request.bucket);
+        let (shard, place) = match step {
+            SnapshotStep::Page { shard, from } => (*shard, from.clone()),
+            SnapshotStep::Value { shard, key, .. } => (*shard, row::place(request.bucket, key).key),
+            SnapshotStep::Done { shard, until } => {
+                self.views
+                    .find(now, name, *shard)
+                    .into_iter()
+                    .for_each(|it| it.give_up(space, until));
+                self.has_given_up = true;
+                return core.reply(origin, said(0));
+            }
             SnapshotStep::Keep => return core.reply(origin, said(self.views.keep(now, name))),
             SnapshotStep::End => {
                 self.views.close(core, name);
@@ -328,7 +345,8 @@ impl Scans {
             }
             SnapshotStep::Open { .. } | SnapshotStep::Resume => return core.reply(origin, said(0)),
         };
-        let Some(view) = self.views.find(now, name, shard) else {
+        let Some(view) = self.views.find(now, name, shard).filter(|it| it.has_from(space, &place))
+        else {
             return core.reply(origin, said(0));
         };
         let (id, applied) = (core.engine.share_view(view.id), view.descriptor.applied.stamp);
@@ -351,6 +369,11 @@ impl Scans {
         }
         self.walks += 1;
         self.start(id, left, purpose);
+    }
+
+    /// The client that has last used a snapshot or a copy is gone.
+    pub fn abandon_view(&mut self, core: &Core, name: u64) {
+        self.views.abandon(core.now.mono, name);
     }
 
     /// Hashes all rows of a replica as `view` shows them.

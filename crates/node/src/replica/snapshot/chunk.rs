@@ -15,6 +15,8 @@ pub(super) struct Chunk {
     pub log_start: Option<LogStart>,
     pub hash: u64,
     pub rows: Vec<Row>,
+    /// In the first chunk, from version 0.4 on: about the disk space that the whole snapshot takes.
+    pub disk_bytes: Option<u64>,
 }
 
 impl Chunk {
@@ -31,6 +33,7 @@ impl Chunk {
             out.bytes(key);
             out.bytes(row);
         }
+        self.disk_bytes.into_iter().for_each(|bytes| out.u64(bytes));
         out.finish()
     }
 
@@ -48,8 +51,9 @@ impl Chunk {
         for _ in 0..count {
             rows.push((Space(r.u32()?), r.bytes()?, r.bytes()?));
         }
+        let disk_bytes = (r.left() > 0).then(|| r.u64()).transpose()?;
         r.end()?;
-        Ok(Chunk { last, log_start, hash, rows })
+        Ok(Chunk { last, log_start, hash, rows, disk_bytes })
     }
 }
 

@@ -11,18 +11,17 @@
 //! the flush leaves the old state, and garbage that compaction drops; a crash after it leaves rows
 //! ahead of the log, and the next start begins the log where the rows are.
 //!
-//! Until the flip the disk holds the old rows and the new ones. Once half of a full disk's headroom
-//! is gone, the new ones could use up its reserve, and then nothing could become durable. So there
-//! they are held in memory until all are here, and then go into one memtable together, for which the
-//! reserve has room. A snapshot of more rows is refused, and leaves nothing; the leader tries again
-//! until most rows are deleted, or the disk has room. If the disk reached that point on the way, the
-//! rows that came before are garbage, and merging is asked to let them go.
+//! Until the flip the disk holds the old rows and the new ones. So the first chunk says how large they
+//! are, and the receiver refuses a snapshot that would fill its disk. If the disk fills up on the way, the
+//! rows that have come are garbage. The leader tries again, and a replica that stays behind is
+//! [replaced](crate::control::full_replicas). A snapshot of the map is small, and is always taken.
 //!
 //! The rows of a `log` shard refer to segment files. Its receiver fetches the blocks that it lacks
 //! before it flips, and meanwhile repeats its last acknowledgement so that the sender keeps waiting.
 //!
 //! Format of a chunk: format, whether it is the last, then in the first chunk the `LogStart` of
-//! the state, in the last one the hash, in all of them rows: space, key, row.
+//! the state, in the last one the hash, in all of them rows: space, key, row. The first one ends
+//! with the size of the whole snapshot.
 
 mod chunk;
 mod receive;

@@ -5,20 +5,16 @@ use super::chunk::{Chunk, Row};
 use crate::core::Core;
 use crate::core::descriptor::engine_key;
 use crate::core::peer::Message;
-use crate::replica::Replicas;
 use crate::replica::flush::Flush;
 use crate::replica::scan::Scans;
 use crate::replica::segments::{Outcome, Transfers};
+use crate::replica::{Replicas, disk_space};
 use base::log::LogStart;
-use base::{Bytes, Mono, NodeId, ReplicaId, ShardId};
+use base::{Bytes, NodeId, ReplicaId, ShardId};
 use partition::Partition;
 use state::hash::StateHash;
 use state::{ShardKind, Space};
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// A full disk that got too much of a snapshot takes none for so long.
-const FULL_REST: Duration = Duration::from_secs(5);
 
 /// What receiving a snapshot changes.
 pub(crate) struct Context<'a> {
@@ -33,8 +29,6 @@ pub(crate) struct Context<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
     incoming: BTreeMap<ShardId, Incoming>,
-    /// Snapshots that begin before that are refused.
-    rest_until: Mono,
     /// Acknowledgements that wait until memtables have been flushed.
     owed: Vec<(NodeId, Message)>,
     /// How many were refused because the disk was full.
@@ -48,10 +42,8 @@ struct Incoming {
     log_start: LogStart,
     hash: StateHash,
     spaces: BTreeMap<Space, u64>,
-    /// What all its rows so far take of memtables.
-    bytes: usize,
-    /// Rows of which none is in a memtable yet, since the disk is full.
-    held: Vec<Row>,
+    /// About the space that it has yet to take.
+    bytes_left: u64,
     /// All rows are here and the descriptor points at them; once that is durable, the answer to
     /// this node is due.
     flipped: Option<NodeId>,
@@ -59,11 +51,6 @@ struct Incoming {
     partition: Option<Box<Partition>>,
     /// All rows are here, and blocks are being fetched from this node.
     fetches_from: Option<NodeId>,
-}
-
-/// What a row takes of a memtable.
-fn memtable_bytes(key: &Bytes, row: &Bytes) -> usize {
-    storage::engine::version_bytes(size_of::<u64>() + key.len(), row.len())
 }
 
 impl Receiver {
@@ -108,7 +95,13 @@ impl Receiver {
     ) -> Option<u64> {
         if let Some(log_start) = chunk.log_start.clone()
             && self.incoming.get(&id).is_none_or(|incoming| incoming.stream != stream)
-            && !self.begin_incoming(cx, id, stream, log_start)
+            && !self.begin_incoming(
+                cx,
+                (from, id),
+                stream,
+                log_start,
+                chunk.disk_bytes.unwrap_or(0),
+            )
         {
             return Some(REFUSED);
         }
@@ -119,28 +112,22 @@ impl Receiver {
         if number < incoming.next {
             return incoming.flipped.or(incoming.fetches_from).is_none().then_some(incoming.next);
         }
-        let rows = chunk.rows.iter();
-        incoming.bytes += rows.map(|(_, key, row)| memtable_bytes(key, row)).sum::<usize>();
-        let (bytes, next) = (incoming.bytes, number + 1);
-        if cx.core.needs_reserve() && !self.fits_memtable(cx, bytes) {
-            self.refuse_for_room(cx, id);
+        if !has_room(cx, id, 0) {
+            self.refuse_for_room(cx, from, id);
             return Some(REFUSED);
         }
-        let incoming = self.incoming.get_mut(&id).expect("just seen");
+        let next = number + 1;
         incoming.next = next;
         chunk.rows.iter().for_each(|(space, key, row)| incoming.hash.add(*space, key, row));
         let is_readable = incoming.partition.as_mut().is_none_or(|partition| {
             chunk.rows.iter().all(|(_, key, row)| partition.load(key, row.clone()).is_ok())
         });
-        incoming.held.extend(chunk.rows);
         if !is_readable || chunk.last && incoming.hash.finish() != chunk.hash {
             tracing::error!(node = %cx.core.me, shard = %id, "snapshot: its rows are damaged");
             self.drop_incoming(cx, id);
             return Some(REFUSED);
         }
-        if chunk.last || !cx.core.needs_reserve() {
-            self.write_held(cx, id);
-        }
+        incoming.write(cx.core, chunk.rows);
         if !chunk.last {
             return Some(next);
         }
@@ -175,48 +162,29 @@ impl Receiver {
         cx.core.send(from, &Message::ChunkAck { shard: id, to, stream, next: REFUSED });
     }
 
-    /// Puts rows that came into the memtable.
-    fn write_held(&mut self, cx: &mut Context, id: ShardId) {
-        let incoming = self.incoming.get_mut(&id).expect("the caller has it");
-        let mut rows = Vec::with_capacity(incoming.held.len());
-        for (space, key, row) in std::mem::take(&mut incoming.held) {
-            let data = *incoming.spaces.entry(space).or_insert_with(|| cx.core.ids.fresh());
-            // A copy, so that the memtable does not keep the whole chunk.
-            rows.push((engine_key(data, &key), Some(Bytes::copy_from_slice(&row))));
+    /// The disk has no room for a snapshot. What is there of it goes at once, since the next flush may
+    /// need that room.
+    fn refuse_for_room(&mut self, cx: &mut Context, from: NodeId, id: ShardId) {
+        let replica = cx.replicas.get_mut(&id).expect("the caller has it");
+        if !replica.member.is_stuck() {
+            tracing::warn!(node = %cx.core.me, shard = %id, "the disk has no room for a snapshot");
         }
-        cx.core.engine.write(rows);
-    }
-
-    /// Whether rows of so many bytes fit the memtable, with what is in it.
-    fn fits_memtable(&self, cx: &Context, bytes: usize) -> bool {
-        let taken = cx.core.engine.stats().active_bytes;
-        taken + bytes <= cx.core.options.engine.memtable_bytes
-    }
-
-    /// The disk has no room for the snapshot that comes. What is there of it goes at once, since
-    /// the next flush may need that room; and the memtable is emptied for the next one.
-    fn refuse_for_room(&mut self, cx: &mut Context, id: ShardId) {
-        tracing::warn!(node = %cx.core.me, shard = %id, "the disk has no room for a snapshot");
-        self.rest_until = cx.core.now.mono + FULL_REST;
         self.refused_for_space += 1;
-        let incoming = &self.incoming[&id];
-        let member = &mut cx.replicas.get_mut(&id).expect("the caller has it").member;
-        member.leader_commit = member.leader_commit.max(incoming.log_start.index);
-        member.note_refusal();
-        let garbage = !incoming.spaces.is_empty();
+        disk_space::note_refusal(cx.core, replica, from);
+        let has_rows = self.incoming.get(&id).is_some_and(|incoming| !incoming.spaces.is_empty());
         self.drop_incoming(cx, id);
-        if garbage {
-            cx.flush.merge_unused(cx.core, cx.scans);
+        if has_rows {
+            cx.flush.tell_retention(cx.core, cx.scans);
         }
-        cx.flush.forced |= cx.core.engine.stats().active_rows > 0;
     }
 
     fn begin_incoming(
         &mut self,
         cx: &mut Context,
-        id: ShardId,
+        (from, id): (NodeId, ShardId),
         stream: u64,
         log_start: LogStart,
+        disk_bytes: u64,
     ) -> bool {
         let shard = &cx.replicas[&id];
         if shard.data.installing.is_some() || log_start.index <= shard.applied() || shard.leads() {
@@ -225,20 +193,28 @@ impl Receiver {
         let partition = (shard.data.descriptor.kind == ShardKind::Log).then(Box::default);
         // A log that is being loaded does not know yet which blocks it has.
         let is_early = partition.is_some() && shard.data.loading.is_some();
-        if is_early || cx.core.now.mono < self.rest_until {
+        if is_early {
             return false;
         }
+        // A log fetches only the batches that it lacks.
+        let stored = shard.data.partition().map_or(0, |partition| partition.bounds().bytes);
+        let bytes_left = disk_bytes.saturating_sub(stored);
+        let member = &mut cx.replicas.get_mut(&id).expect("just seen").member;
+        member.leader_commit = member.leader_commit.max(log_start.index);
         self.drop_incoming(cx, id);
+        let promised = self.incoming.values().map(|incoming| incoming.bytes_left);
+        if !has_room(cx, id, promised.fold(bytes_left, u64::saturating_add)) {
+            self.refuse_for_room(cx, from, id);
+            return false;
+        }
         let (hash, spaces) = (StateHash::new(), BTreeMap::new());
-        let (bytes, held) = (0, Vec::new());
         let incoming = Incoming {
             stream,
             next: 0,
             log_start,
             hash,
             spaces,
-            bytes,
-            held,
+            bytes_left,
             flipped: None,
             partition,
             fetches_from: None,
@@ -322,6 +298,26 @@ impl Receiver {
             }
         }
     }
+}
+
+impl Incoming {
+    /// Puts rows that have come into the memtable.
+    fn write(&mut self, core: &mut Core, rows: Vec<Row>) {
+        let mut placed = Vec::with_capacity(rows.len());
+        for (space, key, row) in rows {
+            self.bytes_left = self.bytes_left.saturating_sub((key.len() + row.len()) as u64);
+            let data = *self.spaces.entry(space).or_insert_with(|| core.ids.fresh());
+            // A copy, so that the memtable does not keep the whole chunk.
+            placed.push((engine_key(data, &key), Some(Bytes::copy_from_slice(&row))));
+        }
+        core.engine.write(placed);
+    }
+}
+
+/// Whether the disk takes so many more bytes of a shard's snapshot.
+fn has_room(cx: &Context, id: ShardId, bytes: u64) -> bool {
+    let is_map = cx.replicas[&id].data.descriptor.kind == ShardKind::Meta;
+    is_map || !cx.core.needs_reserve() && bytes <= cx.core.tables.spare_bytes
 }
 
 /// What a [`Message::Chunk`] says, without its sender.

@@ -9,11 +9,11 @@ use super::chunk::{Chunk, Row};
 use crate::core::Core;
 use crate::core::peer::Message;
 use crate::core::shard_ids::is_dynamic;
-use crate::replica::Replicas;
 use crate::replica::scan::Scans;
+use crate::replica::{Replica, Replicas};
 use base::log::LogStart;
 use base::time::SECOND;
-use base::{Bytes, Index, Mono, NodeId, ReplicaId, ShardId};
+use base::{Bytes, ClusterVersion, Index, Mono, NodeId, ReplicaId, ShardId};
 use state::hash::StateHash;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -41,6 +41,7 @@ struct Outgoing {
     index: Index,
     /// For the first chunk.
     log_start: Option<LogStart>,
+    disk_bytes: Option<u64>,
     hash: StateHash,
     next: u64,
     /// Sent and not acknowledged.
@@ -96,6 +97,7 @@ impl Sender {
             scan: scans.snapshot(core, &shard.data.descriptor, to),
             index,
             log_start: Some(log_start),
+            disk_bytes: (core.version >= ClusterVersion::V0_4).then(|| disk_bytes(core, shard)),
             hash: StateHash::new(),
             next: 0,
             unacknowledged: VecDeque::new(),
@@ -124,7 +126,8 @@ impl Sender {
         }
         rows.iter().for_each(|(space, key, row)| outgoing.hash.add(*space, key, row));
         let (log_start, hash) = (outgoing.log_start.take(), outgoing.hash.finish());
-        let data = Chunk { last, log_start, hash, rows }.encode();
+        let data =
+            Chunk { last, log_start, hash, rows, disk_bytes: outgoing.disk_bytes.take() }.encode();
         let number = outgoing.next;
         outgoing.next += 1;
         outgoing.unacknowledged.push_back((number, data.clone()));
@@ -251,6 +254,13 @@ impl Sender {
             scans.cancel(core, outgoing.scan);
         }
     }
+}
+
+/// About the space that a replica's rows and batches take. Rows in memtables fit the headroom.
+fn disk_bytes(core: &Core, replica: &Replica) -> u64 {
+    let ids = replica.data.descriptor.spaces.values();
+    let batches = replica.data.partition().map_or(0, |partition| partition.bounds().bytes);
+    batches + ids.filter_map(|id| core.tables.live_bytes.get(id)).sum::<u64>()
 }
 
 impl Outgoing {

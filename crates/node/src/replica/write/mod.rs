@@ -5,7 +5,7 @@
 //!
 //! | file | responsibility |
 //! | --- | --- |
-//! | `queue`, `deferred`, `fenced` | the commands that are not in the log yet |
+//! | `queue`, `paced`, `deferred`, `fenced` | the commands that are not in the log yet |
 //! | `draft`, `upload` | the next entry, and one that is logged in parts |
 //! | `executor`, `compute`, `group`, `sweep` | commands that the leader executes before it logs their changes |
 //! | `evict` | writes to caches that are full, and the keys that an eviction must spare |
@@ -19,6 +19,7 @@ mod executor;
 mod fenced;
 mod group;
 pub mod in_flight;
+pub mod paced;
 mod queue;
 mod sweep;
 mod upload;
@@ -104,6 +105,7 @@ impl Writer {
 
     /// Packs the waiting commands into entries and appends them to the log.
     pub fn flush(&mut self, cx: &mut Context) {
+        self.queue.release_paced(cx);
         self.queue.wake_overdue(cx.core);
         let locks = &mut self.queue.participant.locks;
         locks.end_late_pauses(cx.core.now.mono);

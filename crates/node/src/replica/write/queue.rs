@@ -1,11 +1,12 @@
 //! The commands that have not entered the log yet, and what each of them waits for.
 //!
-//! Most are ready. The others are *deferred* until pages arrive, *blocked* until a key is written, or wait
-//! for a transaction's key lock. If the first ready command cannot go on, the whole queue halts.
+//! Most are ready. The others are *paced* while a disk is behind, *deferred* until pages arrive, *blocked*
+//! until a key is written, or wait for a transaction's key lock. If the first ready command cannot go on, the whole queue halts.
 
 use super::deferred::Deferred;
 use super::draft::Draft;
 use super::fenced::Fenced;
+use super::paced::Paced;
 use crate::core::receipts::Attempt;
 use crate::core::{Core, Followup, Origin};
 use crate::machine::kv::blocked::{BlockedCommand, BlockedCommands};
@@ -34,6 +35,7 @@ pub(in crate::replica) struct Queue {
     pub(super) bytes: usize,
     /// Why the first of them cannot go on, if it cannot.
     pub halt: Option<Halt>,
+    pub paced: Paced,
     pub deferred: Deferred,
     pub blocked: BlockedCommands,
     pub participant: Participant,
@@ -53,9 +55,16 @@ pub(in crate::replica) enum Halt {
 
 impl Queue {
     /// Adds a command, which enters the log with the turn's others.
-    pub fn push(&mut self, origin: Origin, command: Command) {
-        self.bytes += command.bytes_about();
-        self.ready.push_back(Proposal::new(origin, command));
+    pub fn push(&mut self, proposal: Proposal) {
+        self.bytes += proposal.command.bytes_about();
+        self.ready.push_back(proposal);
+    }
+
+    /// Makes the paced commands ready whose time has come.
+    pub(super) fn release_paced(&mut self, cx: &mut Context) {
+        while let Some(proposal) = self.paced.next_due(cx.core, cx.member) {
+            self.push(proposal);
+        }
     }
 
     /// Whether a command waits for rows, or the queue has halted.
@@ -69,8 +78,9 @@ impl Queue {
         self.ready = waited;
     }
 
-    /// Makes the commands ready that were deferred or waited for locks, since the role has changed.
+    /// Makes the commands ready that were paced, deferred or waited for locks, since the role has changed.
     pub(super) fn release_all(&mut self) {
+        self.ready.extend(std::iter::from_fn(|| self.paced.pop()));
         self.deferred.resume(&mut self.ready, |_| true);
         let waited = self.participant.end();
         self.prepend(waited);
@@ -225,6 +235,7 @@ impl Queue {
             next.waited.is_some() || matches!(&next.command, Command::Kv(batch) if batch.blocks())
         };
         self.ready.retain(|next| !(gone(next.origin) && waits(next)));
+        self.paced.forget(|next| gone(next.origin) && waits(next));
         self.deferred.retain(|next| !(gone(next.origin) && waits(next)));
         self.participant.locks.take_aside_if(|next| gone(next.origin) && waits(next));
     }
@@ -233,6 +244,7 @@ impl Queue {
     pub fn has_waiters(&self) -> bool {
         !(self.blocked.is_empty()
             && self.ready.is_empty()
+            && self.paced.is_empty()
             && self.deferred.is_empty()
             && self.participant.locks.are_none())
     }

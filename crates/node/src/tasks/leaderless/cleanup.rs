@@ -2,7 +2,6 @@
 //! tombstones go page by page, since they lie among those of other buckets.
 
 use super::{Context, Heard, NodePurpose, TIMEOUT};
-use crate::core::Origin;
 use crate::core::shard_ids::local_shard;
 use api::Call;
 use base::Failure;
@@ -40,7 +39,7 @@ impl Cleanup {
                     (0..merkle::PARTS).map(|part| merkle::part_name(bucket, part)).collect();
                 let mut batch = Batch::one(bucket, Op::Flush);
                 batch.ops.push((merkle::BUCKET, Op::Delete(counts)));
-                own.propose(Origin::Own, Command::Kv(batch));
+                own.propose(Command::Kv(batch));
                 self.left = vec![(merkle::BUCKET, Cursor(0)), (tombstones::BUCKET, Cursor(0))];
             }
         }
@@ -64,7 +63,7 @@ impl Cleanup {
         };
         let names: Vec<_> = found.into_iter().filter(is_left).map(|found| found.key).collect();
         if !names.is_empty() {
-            own.propose(Origin::Own, Command::Kv(Batch::one(among, Op::Delete(names))));
+            own.propose(Command::Kv(Batch::one(among, Op::Delete(names))));
         }
     }
 }

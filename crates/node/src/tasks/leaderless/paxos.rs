@@ -385,7 +385,7 @@ impl Proposer {
         let (number, epoch) = (record.number, record.epoch);
         let command = Command::MoveBucket { number, epoch, next };
         if let Some(meta) = cx.store.replicas.get_mut(&META) {
-            meta.propose(Origin::Own, Logged::Meta(Box::new(command)));
+            meta.propose(Logged::Meta(Box::new(command)));
         }
     }
 

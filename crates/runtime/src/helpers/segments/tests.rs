@@ -23,7 +23,8 @@ impl Bench {
     fn start(disk: impl Disk) -> Bench {
         let ((sender, reports), mut threads) = (unbounded_channel(), Vec::new());
         let (metrics, killed, tables_full) = Default::default();
-        let post = Post { reports: sender, metrics, killed, tables_full };
+        let spare_bytes = Arc::default();
+        let post = Post { reports: sender, metrics, killed, tables_full, spare_bytes };
         let queues = start("test", Box::new(disk), &post, &mut threads).unwrap();
         Bench { queues, threads, post, reports }
     }

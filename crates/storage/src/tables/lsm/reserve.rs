@@ -1,0 +1,77 @@
+//! The file that keeps the [reserve](crate::tables::space) of disk space.
+//!
+//! It is really written, not only announced, so that it holds blocks on any file system. Its bytes are
+//! random, so that a file system that compresses cannot make nothing of it.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+
+use crate::disk::is_full;
+use crate::tables::{TablesError, io_error};
+use base::Random;
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+/// The file's name, among those of the tables.
+const NAME: &str = "reserve";
+
+/// See the [module](self).
+pub(super) struct Reserve {
+    path: PathBuf,
+    /// Kept open, since a process without a free descriptor must be able to use it. There is none
+    /// where a full disk had no room even for its name.
+    file: Option<File>,
+    bytes: u64,
+}
+
+impl Reserve {
+    /// The reserve in a folder, as it was left. Older directories have none yet.
+    pub fn open(folder: &Path) -> Result<Reserve, TablesError> {
+        let mut reserve = Reserve { path: folder.join(NAME), file: None, bytes: 0 };
+        match reserve.file().and_then(File::metadata) {
+            Ok(metadata) => reserve.bytes = metadata.len(),
+            Err(error) if is_full(&error) => {}
+            Err(error) => {
+                return Err(io_error(
+                    format!("opening the reserve in {}", folder.display()),
+                    &error,
+                ));
+            }
+        }
+        Ok(reserve)
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub fn resize(&mut self, to: u64) -> Result<(), TablesError> {
+        let from = self.bytes;
+        let resized = self.file().and_then(|file| {
+            match to.checked_sub(from) {
+                Some(more) => {
+                    let (mut random, mut bytes) = (Random::new(from), vec![0; more as usize]);
+                    bytes.as_chunks_mut().0.fill_with(|| random.u64().to_le_bytes());
+                    file.write_all_at(&bytes, from)?;
+                }
+                None => file.set_len(to)?,
+            }
+            // Some file systems take and give back the blocks only now.
+            file.sync_all()
+        });
+        self.bytes = match &resized {
+            Ok(()) => to,
+            Err(_) => self.path.metadata().map_or(0, |metadata| metadata.len()),
+        };
+        resized.map_err(|error| io_error(format!("resizing {}", self.path.display()), &error))
+    }
+
+    fn file(&mut self) -> io::Result<&File> {
+        if self.file.is_none() {
+            let file =
+                OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)?;
+            self.file = Some(file);
+        }
+        Ok(self.file.as_ref().expect("it was just opened"))
+    }
+}
