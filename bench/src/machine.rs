@@ -111,6 +111,11 @@ pub fn memory(processes: &[u32]) -> Vec<u64> {
     processes.iter().map(|id| status(*id, "VmRSS:").unwrap_or(0)).collect()
 }
 
+/// The resident memory of a process that no file backs, in bytes.
+pub fn anonymous_memory(process: u32) -> u64 {
+    status(process, "RssAnon:").unwrap_or(0)
+}
+
 /// A number of kilobytes in /proc/ID/status, in bytes.
 fn status(process: u32, name: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;

@@ -17,6 +17,7 @@
 //! | [`levels`] | levels of consistency, and buckets without a leader |
 //! | [`redis`] | the commands of redis-benchmark beside Redis and Valkey |
 //! | [`cold`] | a node whose data exceeds its caches |
+//! | [`size`] | the bytes that tables write and keep, beside Kvrocks |
 //! | [`replication`] | applying a backlog, and the delay of a commit, beside a MySQL replica |
 //! | [`sql`] | sysbench and orders beside Galera and MySQL, large statements, commits on more nodes |
 //! | [`queries`] | analytical and everyday queries beside MySQL |
@@ -74,6 +75,7 @@ mod scale;
 mod servers;
 mod services;
 mod shards;
+mod size;
 mod spread;
 mod sql;
 mod subject;
@@ -116,6 +118,7 @@ fn main() -> ExitCode {
             "levels" => Timed::parse("levels", 2, rest).map(|options| levels::run(&options)),
             "replication" => Timed::parse("replication", 3, rest).map(|it| replication::run(&it)),
             "cold" => Timed::parse("cold", 2, rest).map(|options| cold::run(&options)),
+            "size" => size::Options::parse(rest).map(|options| size::run(&options)),
             "scale" => Timed::parse("scale", 15, rest).map(|options| scale::run(&options)),
             "sql" => sql::options::Sysbench::parse(rest).map(|it| sql::sysbench::run(&it)),
             "sql-orders" => sql::options::Orders::parse(rest).map(|it| sql::orders::run(&it)),

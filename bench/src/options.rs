@@ -27,6 +27,7 @@ cargo xtask bench redis [OPTIONS]     one node beside Redis and Valkey: redis-be
 cargo xtask bench account [OPTIONS]   where the time of a request goes, beside Redis; needs perf; options as redis
 cargo xtask bench scale [OPTIONS]     3, 5 and 9 nodes, and latency during rebalancing; options as ids
 cargo xtask bench cold [OPTIONS]      a node with ten times as much data as cache; options as ids
+cargo xtask bench size [OPTIONS]      the bytes that tables write and keep, at two sizes beside Kvrocks
 cargo xtask bench topics [OPTIONS]    producing to a topic beside NATS JetStream, both syncing; options as ids
 cargo xtask bench neighbours [--seconds N]  quiet clients of every service beside heavy requests
 cargo xtask bench messages [OPTIONS]  a half message with its commit beside a plain one; options as ids
@@ -127,6 +128,17 @@ servers, and then asks a bucket of one shard and one of many for single keys.
   --shards N          of the bucket of many                             [300]
   --rounds N          turns                                             [3]
   --name, --out       as above                                          [shards]
+
+size counts the bytes that one node writes and keeps. Kvrocks is installed with micromamba, unless
+UNDERPIN_KVROCKS names it.
+
+  --only LIST         of overwrites, backup, optimize, drop, cache, long        [all but long]
+  --keys LIST         the sizes of overwrites                           [400000,4000000]
+  --size N            percent of the data of backup, optimize, drop and cache   [100]
+  --megabytes N       of long; the disk needs 1.6 times as much free    [20000]
+  --seconds N         without writes, after which a server is idle      [15]
+  --rounds N          turns                                             [1]
+  --name, --out       as above                                          [size]
 
 sql runs four of sysbench's workloads on one table.
 

@@ -72,6 +72,7 @@ cargo xtask COMMAND
   bench redis ARGS…  one node beside Redis and Valkey: redis-benchmark's commands, a large sorted set
   bench scale ARGS…  the cost of a request on 3, 5 and 9 nodes, and latency during rebalancing
   bench cold ARGS…   a node with ten times as much data as cache, with and without compression
+  bench size ARGS…   the bytes that tables write and keep, at two sizes beside Kvrocks
   bench kv ARGS…   throughput, latency, CPU and memory beside Redis, etcd, ZooKeeper and NATS;
                    `cargo xtask bench kv --help` for its own options. --suite goals measures
                    everything that has a goal, and says which are met

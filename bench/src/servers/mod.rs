@@ -5,6 +5,7 @@
 
 pub mod etcd;
 pub mod galera;
+pub mod kvrocks;
 pub mod minio;
 pub mod nats;
 pub mod zookeeper;

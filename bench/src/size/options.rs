@@ -1,0 +1,82 @@
+//! What the benchmark of sizes measures, as its command line says.
+
+use crate::options::{Timed, list, number, numbers, pairs};
+use std::time::Duration;
+
+/// A part of the benchmark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scenario {
+    Overwrites,
+    Backup,
+    Optimize,
+    Drop,
+    Cache,
+    Long,
+}
+
+impl Scenario {
+    const ALL: [Scenario; 6] =
+        [Self::Overwrites, Self::Backup, Self::Optimize, Self::Drop, Self::Cache, Self::Long];
+
+    /// Its name in `--only`.
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+/// The options of `size`.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The seconds after which a server counts as idle, and where the results go.
+    pub timed: Timed,
+    /// The numbers of keys that are overwritten.
+    pub keys: Vec<usize>,
+    /// The data of the scenarios that count bytes, in percent of their usual size.
+    pub size: usize,
+    /// The data of the long run.
+    pub megabytes: usize,
+    only: Vec<Scenario>,
+}
+
+impl Options {
+    /// Reads the words after `size`.
+    pub fn parse(words: &[String]) -> Result<Options, String> {
+        let mut found = Options {
+            // The merges of an idle node begin after 10 s.
+            timed: Timed::new("size", 15, 1),
+            keys: vec![400_000, 4_000_000],
+            size: 100,
+            megabytes: 20_000,
+            only: Scenario::ALL.into_iter().filter(|it| *it != Scenario::Long).collect(),
+        };
+        let scenario = |name: &str| Scenario::ALL.into_iter().find(|it| it.name() == name);
+        for (flag, value) in pairs(words)? {
+            match flag {
+                "--only" => found.only = list(flag, value, scenario)?,
+                "--keys" => found.keys = numbers(flag, value)?,
+                "--size" => found.size = number(flag, value)?,
+                "--megabytes" => found.megabytes = number(flag, value)?,
+                _ => found.timed.take(flag, value)?,
+            }
+        }
+        match found.keys.iter().find(|count| **count < 100) {
+            None => Ok(found),
+            Some(count) => Err(format!("--keys {count}: a number from 100 up is needed")),
+        }
+    }
+
+    /// Whether a scenario was asked for.
+    pub fn has(&self, scenario: Scenario) -> bool {
+        self.only.contains(&scenario)
+    }
+
+    /// A server is idle when it has written next to nothing for this long.
+    pub fn quiet(&self) -> Duration {
+        Duration::from_secs(self.timed.seconds as u64)
+    }
+
+    /// An amount, scaled by `--size`.
+    pub fn scaled(&self, amount: u64) -> u64 {
+        amount * self.size as u64 / 100
+    }
+}
