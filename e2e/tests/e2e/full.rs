@@ -287,8 +287,13 @@ fn deep_a_follower_that_was_full_first_gives_up_its_rows_and_returns() {
     let small = Small::start();
     let leader = cluster::leader(&small.cluster);
     let (full, mut conn) = ((leader + 1) % 3, small.conn(leader));
-    let mut set =
-        |number| assert_eq!(conn.repeated(&["SET", &key(number), &value(number)]).text(), "OK");
+    // The log of a burst of writes can fill the other disks for a moment.
+    let mut set = |number| {
+        wait::until("room for a write", wait::READY, || {
+            let reply = conn.call(&["SET", &key(number), &value(number)]).unwrap();
+            matches!(reply, Reply::Simple(_)).then_some(())
+        });
+    };
     for node in (0..3).filter(|node| *node != full) {
         fs::remove_file(small.mounts[node].0.join("ballast")).unwrap();
     }
