@@ -147,7 +147,7 @@ impl Description<'_> {
         }
     }
 
-    /// Whether it may take more space than it frees. A full disk refuses such calls.
+    /// Whether it may take more space than it frees.
     pub fn grows(&self) -> bool {
         match self.access {
             Access::Read | Access::Control => false,
@@ -158,6 +158,14 @@ impl Description<'_> {
             Access::Log(write) => write.grows(),
             Access::Step(step) => step.grows(),
             Access::Tree(command) => command.grows(),
+        }
+    }
+
+    /// Whether a full disk refuses it before it runs.
+    pub fn needs_room(&self) -> bool {
+        match self.access {
+            Access::Batch(batch) => batch.ops.iter().any(|(_, op)| op.needs_room()),
+            _ => self.grows(),
         }
     }
 

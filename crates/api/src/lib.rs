@@ -406,6 +406,8 @@ pub struct CacheStatus {
     pub limit: state::keyspace::cache::CacheLimit,
     /// About how many bytes it has in the shards that this node leads.
     pub used_bytes: u64,
+    /// Keys that this node has evicted from it as a leader since it started.
+    pub evicted_keys: u64,
 }
 
 /// Ids that a node made for clients since it started, and what clocks did to them.

@@ -152,10 +152,10 @@ impl Gateway for Resp {
             return self.server.conns.kill(push.conn);
         }
         match &push.told {
-            // A script has published it. The server's own events do not pass through the node.
+            // The server's own events do not pass through the node, so a client has published it.
             Told::Channel(told)
                 if !told.message.sharded
-                    && server::discovery::is_event_channel(&told.message.channel) => {}
+                    && state::keyspace::channel::is_event_channel(&told.message.channel) => {}
             Told::Channel(told) => {
                 self.server.with(push.conn, |_, conn| conn.push_message(now, push.position, told));
             }

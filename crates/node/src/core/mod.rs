@@ -59,7 +59,7 @@ use roster::Roster;
 use segment_files::Files;
 use state::ShardKind;
 use state::keyspace::events::Events;
-use state::kv::CollectionCache;
+use state::kv::{Bucket, CollectionCache};
 use state::meta::ClusterMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -181,8 +181,8 @@ pub(crate) struct Core {
     pub traces: Traces,
     /// Expired keys that this node has deleted as a leader.
     pub expired_keys: u64,
-    /// Keys that it has evicted from caches as a leader.
-    pub evicted_keys: u64,
+    /// Keys that it has evicted from each cache as a leader.
+    pub evicted_keys: BTreeMap<Bucket, u64>,
     /// Whether the map has every entry that this node's `meta` replica knows of. If not, a cache's limit
     /// may have been lifted, so nothing is evicted. It is kept up to date only while there are caches.
     pub is_map_current: bool,
@@ -240,7 +240,7 @@ impl Core {
             work: Work::default(),
             traces: Traces::new(boot.boot),
             expired_keys: 0,
-            evicted_keys: 0,
+            evicted_keys: BTreeMap::new(),
             is_map_current: false,
             share: 100,
             answered_bytes: 0,

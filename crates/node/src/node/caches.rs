@@ -46,6 +46,7 @@ impl Node {
                     .map_or_else(|| number.to_string(), |it| it.name.clone()),
                 limit: *limit,
                 used_bytes: replicas.map(|replica| replica.data.caches.used_bytes(bucket)).sum(),
+                evicted_keys: self.core.evicted_keys.get(&bucket).copied().unwrap_or(0),
             }
         });
         statuses.collect()

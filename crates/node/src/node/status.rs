@@ -40,7 +40,7 @@ impl Node {
                 led.map(|replica| replica.data.sweeper.lag_ms).max().unwrap_or(0)
             },
             expired_keys: self.core.expired_keys,
-            evicted_keys: self.core.evicted_keys,
+            evicted_keys: self.core.evicted_keys.values().sum(),
             caches: self.cache_statuses(),
             rows_visited: self.core.engine.stats().rows_visited,
             requests_waiting: self.router.clients.waiting() as u64,

@@ -39,6 +39,8 @@ pub(crate) struct Data {
     pub(super) history: History,
     pub sweeper: Sweeper,
     pub caches: Caches,
+    /// Whether the shard had no room for more data when its newest request arrived.
+    pub is_disk_full: bool,
 }
 
 impl Data {
@@ -55,6 +57,7 @@ impl Data {
             history,
             sweeper: Sweeper::default(),
             caches: Caches::default(),
+            is_disk_full: false,
         }
     }
 
@@ -152,7 +155,8 @@ impl Data {
         self.trim_history(core);
         self.sweeper.note(stamp, changes);
         if !self.caches.is_empty() {
-            self.caches.note(core, &self.descriptor, stamp, changes);
+            let look_up = |at: &RowKey| self.descriptor.look_up(&mut core.engine, at);
+            self.caches.note(changes, look_up, &mut core.evicted_keys);
         }
         self.machine.note(changes);
     }

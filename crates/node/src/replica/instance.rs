@@ -393,7 +393,7 @@ impl Replica {
             return;
         }
         let now = self.member.raft.shard_time(core);
-        for (slice, rows) in self.data.caches.next_slices(core, now, is_round) {
+        for (slice, rows) in self.data.caches.next_slices(core.is_map_current, now, is_round) {
             scans.slice_cache(core, &self.data.descriptor, slice, rows);
         }
     }

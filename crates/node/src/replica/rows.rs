@@ -111,6 +111,8 @@ pub(super) struct View<'a> {
     pub first_run: Option<Stamp>,
     /// See [`Rows::is_full`].
     pub caches: Option<&'a Caches>,
+    /// See [`Rows::is_disk_full`].
+    pub is_disk_full: bool,
     missing: RefCell<Vec<Bytes>>,
     looked: Cell<usize>,
     /// Keys count as ended from here on.
@@ -142,6 +144,7 @@ impl<'a> View<'a> {
             first_run: lead.as_ref().and_then(|lead| lead.first_run),
             lead,
             caches: None,
+            is_disk_full: false,
             missing,
             looked,
             now,
@@ -289,6 +292,10 @@ impl Rows for View<'_> {
 
     fn is_full(&self, bucket: Bucket) -> bool {
         self.caches.is_some_and(|caches| caches.is_full(bucket))
+    }
+
+    fn is_disk_full(&self, _: Bucket) -> bool {
+        self.is_disk_full
     }
 
     fn is_awaited(&self, key: &RowKey) -> bool {

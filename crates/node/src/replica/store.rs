@@ -202,7 +202,8 @@ impl Store {
             Found::CacheSlice(shard, slice) => {
                 let Some(replica) = self.replicas.get_mut(&shard) else { return false };
                 let now = replica.member.raft.shard_time(core);
-                if let Some(eviction) = replica.data.caches.found(core, *slice, now) {
+                if let Some(eviction) = replica.data.caches.found(core.is_map_current, *slice, now)
+                {
                     replica.propose(Command::Kv(eviction));
                 }
                 replica.move_hands(core, &mut self.scans, false);

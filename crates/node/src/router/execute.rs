@@ -62,7 +62,9 @@ pub(crate) fn execute(
     until: Mono,
     call: Call,
 ) {
-    let pacing = match admit(cx, id, until, &call) {
+    let is_disk_full = !cx.store.disk_space.has_room(cx.core, &cx.store.replicas[&id])
+        && !is_of_archivers(&cx.cluster.map, id);
+    let pacing = match admit(cx, id, until, &call, is_disk_full) {
         Ok(pacing) => pacing,
         Err(why) => return cx.core.reply(origin, Err(why)),
     };
@@ -91,6 +93,7 @@ pub(crate) fn execute(
         cx.core.takes_step(origin, Some(step));
     }
     let replica = cx.store.replicas.get_mut(&id).expect("the caller found it");
+    replica.data.is_disk_full = is_disk_full;
     if let Call::Kv(batch) = &call
         && is_dynamic(id)
         && let Some((_, key)) = kv::keys(batch).next()
@@ -203,14 +206,19 @@ fn list(cx: &Context, ask: &Ask) -> Result<Reply, Failure> {
 }
 
 /// How a call is paced, or why a replica cannot take it: its disk is full, or its log is too slow.
-fn admit(cx: &Context, id: ShardId, until: Mono, call: &Call) -> Result<Pacing, Failure> {
+fn admit(
+    cx: &Context,
+    id: ShardId,
+    until: Mono,
+    call: &Call,
+    is_disk_full: bool,
+) -> Result<Pacing, Failure> {
     let is_essential = call.is_essential();
     let (replica, call, now) = (&cx.store.replicas[&id], call.describe(), cx.core.now.mono);
     if !call.fills_memtables() {
         return Ok(Pacing::Never);
     }
-    let needs_room = || call.grows() && !is_essential && !is_of_archivers(&cx.cluster.map, id);
-    if !cx.store.disk_space.has_room(cx.core, replica) && needs_room() {
+    if is_disk_full && !is_essential && call.needs_room() {
         return Err(Failure::NotDone(NotDone::DiskFull));
     }
     // Earlier writes have waited for half of the time that this one has, so it would be answered

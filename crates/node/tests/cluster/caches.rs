@@ -199,3 +199,57 @@ fn a_split_shares_the_limit_and_evicts_nothing() {
     write(cluster, bucket, 850..2_000, Expiry::Never);
     assert!((900..=1_010).contains(&settled(cluster, bucket)));
 }
+
+#[test]
+fn an_evicted_capped_list_frees_only_what_it_has() {
+    let cluster = &mut start(1);
+    limit(cluster, CACHE, Some((LIMIT, Policy::AllKeysLru)));
+    let element = "x".repeat(500);
+    let push_and_trim = |cluster: &mut Cluster, list: &str| {
+        one(cluster, 1, CACHE, command(&[&["LPUSH", list][..], &[&element[..]; 100]].concat()));
+        one(cluster, 1, CACHE, command(&["LTRIM", list, "0", "99"]));
+    };
+    (0..200).for_each(|_| push_and_trim(cluster, "old"));
+    for round in 0..40 {
+        write(cluster, CACHE, round * 100..(round + 1) * 100, Expiry::Never);
+        push_and_trim(cluster, "new");
+        cluster.run_until(cluster.now + 100 * MILLISECOND);
+        let kept = existing(cluster, CACHE, 0..4_000);
+        assert!(kept < 1_200, "{kept} keys in round {round}");
+    }
+    assert_eq!(one(cluster, 1, CACHE, command(&["LLEN", "old"])), kv::Answer::Integer(0));
+    assert!((850..=1_010).contains(&settled(cluster, CACHE)));
+}
+
+#[test]
+fn a_lowered_limit_spares_the_keys_that_were_just_read() {
+    let cluster = &mut start(1);
+    limit(cluster, CACHE, Some((100 * LIMIT, Policy::AllKeysLru)));
+    write(cluster, CACHE, 0..3_000, Expiry::Never);
+    one(cluster, 1, CACHE, Op::GetMany((0..100).map(key).collect()));
+    limit(cluster, CACHE, Some((LIMIT, Policy::AllKeysLru)));
+    assert!(settled(cluster, CACHE) <= 1_010);
+    assert_eq!(existing(cluster, CACHE, 0..100), 100);
+}
+
+#[test]
+fn a_full_cache_refuses_what_adds_data_across_shards() {
+    let cluster = &mut start(3);
+    let bucket = make(cluster, "pages", 4, 3);
+    limit(cluster, bucket, Some((LIMIT, Policy::NoEviction)));
+    for first in (0..2_000).step_by(100) {
+        write(cluster, bucket, first..first + 100, Expiry::Never);
+        cluster.run_until(cluster.now + 100 * MILLISECOND);
+    }
+    let kept = settled(cluster, bucket);
+    assert!((800..1_300).contains(&kept), "{kept}");
+    assert_eq!(write(cluster, bucket, 5_000..5_020, Expiry::Never), 20);
+    let mut for_keys = |call: &str| {
+        let script = format!("for n = 0, 99 do redis.call({call}) end return 1");
+        one(cluster, 2, bucket, command(&["EVAL", &script, "0"]))
+    };
+    let answer = for_keys("'SET', 'new' .. n, 1");
+    assert!(matches!(&answer, kv::Answer::Error(it) if it.starts_with(b"OOM")), "{answer:?}");
+    assert_eq!(for_keys("'DEL', string.format('k%05d', n)"), kv::Answer::Integer(1));
+    assert_eq!(settled(cluster, bucket), kept - 100);
+}

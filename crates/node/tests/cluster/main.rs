@@ -683,6 +683,35 @@ fn what_takes_space_is_refused_unless_a_quorum_of_disks_has_room() {
 }
 
 #[test]
+fn a_full_disk_refuses_a_script_only_when_it_adds_data() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    let buckets = [Bucket(0), sharded::make(cluster, "spread", 4, 3)];
+    let eval = |cluster: &mut Cluster, bucket, script: &str| {
+        sharded::one(cluster, 2, bucket, sharded::command(&["EVAL", script, "0"]))
+    };
+    for bucket in buckets {
+        eval(cluster, bucket, "return redis.call('MSET', 'lock', 'me', 'other', 1)");
+    }
+    (1..=3).for_each(|node| room(cluster, NodeId(node), Room::Reserve));
+    let release = "return redis.call('GET', 'lock') == 'me' and redis.call('DEL', 'lock')";
+    for bucket in buckets {
+        for script in
+            ["redis.call('SET', 'a', 1)", "redis.call('DEL', 'lock') redis.call('INCR', 'a')"]
+        {
+            let answer = eval(cluster, bucket, script);
+            let is_refused =
+                matches!(&answer, kv::Answer::Error(it) if it.starts_with(b"OOM the disk"));
+            assert!(is_refused, "{script}: {answer:?}");
+        }
+        assert_eq!(eval(cluster, bucket, release), kv::Answer::Integer(1));
+        let left = eval(cluster, bucket, "return redis.call('EXISTS', 'lock', 'other', 'a')");
+        assert_eq!(left, kv::Answer::Integer(1));
+    }
+    let loaded = cluster.kv(1, sharded::command(&["SCRIPT", "LOAD", release]));
+    assert!(matches!(loaded, kv::Answer::Bytes(_)), "{loaded:?}");
+}
+
+#[test]
 fn a_leader_whose_disk_stays_full_hands_over_to_one_with_room() {
     let mut cluster = Cluster::new(3, &Options::default());
     cluster.set(1, "k", "v");

@@ -83,14 +83,14 @@ impl Executor<'_> {
             answers.push(self.op(*bucket, op).unwrap_or_else(Answer::Refused));
         }
         if let Some(error) = self.aborted.take() {
-            return Outcome::Answers(vec![error; answers.len()]); // Nothing of the batch took place.
+            return self.fail(batch, &error);
         }
         if self.computed {
             // Scripts, locks and functions make keys that nobody has looked at before.
             if let Some(seen) = self.place_longer_than(PLACE_BYTES_MAX) {
                 let (seen, allowed) = (seen as u64, KEY_BYTES_MAX as u64);
                 let refusal = Refusal::TooLarge { what: "key", seen, allowed };
-                return Outcome::Answers(vec![Answer::Refused(refusal); answers.len()]);
+                return self.fail(batch, &Answer::Refused(refusal));
             }
             self.conclude();
         }
@@ -98,6 +98,12 @@ impl Executor<'_> {
             Some(wait) => Outcome::Wait(Box::new(wait)),
             None => Outcome::Answers(answers),
         }
+    }
+
+    /// The outcome of a batch of which nothing takes place. Its denials are still reported.
+    fn fail(&self, batch: &Batch, error: &Answer) -> Outcome {
+        let answer = |op: &Op| self.denials.answer(op).unwrap_or_else(|| error.clone());
+        Outcome::Answers(batch.ops.iter().map(|(_, op)| answer(op)).collect())
     }
 
     pub(crate) fn op(&mut self, bucket: Bucket, op: &Op) -> Result<Answer, Refusal> {
@@ -179,7 +185,7 @@ impl Executor<'_> {
             }
             Op::Say(answer) => Ok(match &self.undeclared {
                 Some(keys) if behind_marker(answer).is_some() => keys.answer(),
-                _ => (**answer).clone(),
+                _ => self.denials.answer(op).unwrap_or_else(|| (**answer).clone()),
             }),
             Op::Command(args) => Ok(self.command(bucket, args)),
         }

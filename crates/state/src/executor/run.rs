@@ -8,6 +8,7 @@ use super::cache::CollectionCache;
 use super::collection::OpenCollections;
 use super::fold::FOLDS_MAX;
 use crate::changes::{Change, Changes, RowKey, Space};
+use crate::keyspace::denials::Denials;
 use crate::keyspace::events::{self, Events};
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, SEARCH_BYTES_MAX};
 use crate::keyspace::listing::{ListRequest, Listed};
@@ -91,6 +92,8 @@ pub(crate) struct Executor<'a> {
     salt: u64,
     /// What scripts have read without declaring it, if the batch asks for that.
     pub(crate) undeclared: Option<Undeclared>,
+    /// What scripts were not allowed to call.
+    pub(crate) denials: Denials,
     /// Which keyspace notifications to publish.
     events: Events,
     /// Keys that were written or deleted, if events are said, and whether they are there now.
@@ -136,6 +139,7 @@ impl<'a> Executor<'a> {
             seeds: 0,
             salt: batch.salt(),
             undeclared: Undeclared::of(batch),
+            denials: Denials::default(),
             events: rows.events(),
             touched: Vec::new(),
             event_names: None,
@@ -251,6 +255,11 @@ impl<'a> Executor<'a> {
     /// See [`Rows::is_full`].
     pub(crate) fn is_full(&self, bucket: Bucket) -> bool {
         self.rows.is_full(bucket)
+    }
+
+    /// See [`Rows::is_disk_full`].
+    pub(crate) fn is_disk_full(&self, bucket: Bucket) -> bool {
+        self.rows.is_disk_full(bucket)
     }
 
     /// The pages of a value that is about to go are to go too, unless `next` is the same value.

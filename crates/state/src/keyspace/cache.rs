@@ -8,6 +8,9 @@ use base::codec::{DecodeError, Reader, Writer};
 pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 /// The refusal of a whole batch for that reason.
 pub const FULL: Refusal = Refusal::Invalid(OUT_OF_MEMORY);
+/// The reply to a write for which the disks have no room.
+pub const DISK_FULL: &str = "OOM the disk is full: not done; reads and deletes still work, and writes \
+                             resume once space is free";
 
 /// How large a cache may be, and what happens then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

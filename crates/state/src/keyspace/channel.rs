@@ -20,6 +20,26 @@ use base::{Bytes, Stamp};
 /// Where messages would lie: beside the buckets, and beside what scripts and functions have there.
 pub const BUCKET: Bucket = Bucket(lock::BUCKET.0 - 4);
 
+/// The channels of Sentinel's events, on which clients trust what they hear. Sentinel does not use
+/// the last four, but go-redis and Lettuce subscribe to them.
+const EVENTS: &str = "+switch-master +reset-master +sdown -sdown +odown -odown +slave +sentinel \
+    -dup-sentinel +sentinel-address-switch +sentinel-address-update +sentinel-invalid-addr +monitor \
+    -monitor +set +reboot +role-change -role-change +new-epoch +vote-for-leader +try-failover \
+    +elected-leader +selected-slave +promoted-slave +convert-to-slave +fix-slave-config \
+    +config-update-from +slave-reconf-sent +slave-reconf-sent-be +slave-reconf-inprog \
+    +slave-reconf-done -slave-reconf-sent-timeout +failover-detected +failover-end \
+    +failover-end-for-timeout +failover-state-select-slave +failover-state-send-slaveof-noone \
+    +failover-state-wait-promotion +failover-state-reconf-slaves -failover-abort-not-elected \
+    -failover-abort-no-good-slave -failover-abort-slave-timeout +tilt -tilt \
+    +replica-reconf-done failover-end failover-end-for-timeout fix-slave-config";
+
+/// Whether only the server may publish on a channel. A client that hears of a new master connects
+/// to that address, and sends its password there.
+pub fn is_event_channel(channel: &[u8]) -> bool {
+    matches!(channel, [b'+' | b'-', b'a'..=b'z', ..] | [b'f', b'a' | b'i', ..])
+        && EVENTS.split(' ').any(|event| event.as_bytes() == channel)
+}
+
 /// The place of a message.
 pub(crate) fn place(stamp: Stamp, number: u64, sharded: bool, channel: &[u8]) -> RowKey {
     let mut out = Writer::with_capacity(17 + channel.len());

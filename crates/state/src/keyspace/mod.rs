@@ -6,7 +6,7 @@
 //! | the rows of keys, locks and sessions | `row/`, `lock.rs`, `session.rs` |
 //! | operations, their conditions and their limits | `op.rs`, `guarded.rs`, `limits.rs`, `spec.rs` |
 //! | what a command reads | `rows.rs`, `listing.rs`, `undeclared.rs` |
-//! | what a command produces | `computed.rs`, `events.rs`, `channel.rs` |
+//! | what a command produces | `computed.rs`, `events.rs`, `channel.rs`, `denials.rs` |
 //! | Redis' globs and numbers | `glob.rs`, `number.rs` |
 
 pub mod bucket;
@@ -14,6 +14,7 @@ pub mod cache;
 pub mod channel;
 pub mod computed;
 pub mod cursor;
+pub mod denials;
 pub mod events;
 pub mod glob;
 pub mod guarded;

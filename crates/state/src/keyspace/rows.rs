@@ -81,6 +81,11 @@ pub trait Rows {
         false
     }
 
+    /// Whether the disks that hold a bucket have no room for more data.
+    fn is_disk_full(&self, _: Bucket) -> bool {
+        false
+    }
+
     /// Whether somebody waits at this leader until the row is written.
     fn is_awaited(&self, _: &RowKey) -> bool {
         true

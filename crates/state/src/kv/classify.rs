@@ -47,7 +47,7 @@ impl Op {
 
     /// The bucket that must have room for the operation, as Redis' flag `denyoom` has it. A script is
     /// checked when it first writes.
-    pub fn fills(&self, bucket: Bucket) -> Option<Bucket> {
+    fn fills(&self, bucket: Bucket) -> Option<Bucket> {
         match self {
             Op::Command(args) => crate::redis::adds_data(args).then_some(bucket),
             op => op.plainly_fills(bucket),
@@ -63,12 +63,28 @@ impl Op {
             op => op.writes(),
         }
     }
+
+    /// Whether a full disk refuses the operation before it runs. A script is checked as it runs.
+    pub fn needs_room(&self) -> bool {
+        self.grows() && !matches!(self, Op::Command(args) if crate::redis::checks_disk(args))
+    }
 }
 
 impl Batch {
     /// Whether the batch must enter the log.
     pub fn writes(&self) -> bool {
         self.ops.iter().any(|(_, op)| op.writes())
+    }
+
+    /// The caches that must have room for the batch.
+    pub fn fills(&self) -> impl Iterator<Item = Bucket> {
+        self.ops.iter().filter_map(|(bucket, op)| op.fills(*bucket))
+    }
+
+    /// Whether it runs a script or a function.
+    pub fn has_script(&self) -> bool {
+        let is_script = |op: &Op| matches!(op, Op::Command(args) if crate::redis::is_script(args));
+        self.ops.iter().any(|(_, op)| is_script(op))
     }
 
     /// Whether the leader must run the batch and log the rows that changed, instead of logging the

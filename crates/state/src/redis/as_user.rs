@@ -42,6 +42,11 @@ pub fn as_user(user: &User, bucket: &[u8], args: &[Bytes]) -> Vec<Bytes> {
     all
 }
 
+/// Whether a command carries its user's rules.
+pub fn has_rules(args: &[Bytes]) -> bool {
+    split(args).0.is_some()
+}
+
 /// The rules, if there are some, and the command.
 pub(super) fn split(args: &[Bytes]) -> (Option<&Bytes>, &[Bytes]) {
     match args {

@@ -66,9 +66,10 @@ pub mod users;
 
 pub use crate::executor::CommandError;
 pub use args::Context;
-pub use as_user::as_user;
+pub use as_user::{as_user, has_rules};
 pub use call::{Call, CommandResult};
 pub use call::{Plan, Run};
+pub use channel::check_channel;
 pub(crate) use collection::FOLD;
 pub use evict::{eviction, victim};
 pub use hash::FIELD_EXPIRY_MS_MAX;
@@ -77,7 +78,7 @@ pub use request::{
     adds_data, blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits,
     patience_ms, roams, wait_line, writes,
 };
-pub(crate) use request::{dump, run};
+pub(crate) use request::{checks_disk, dump, run};
 pub use script::time_scripts_by;
 pub use shape::Shape;
 

@@ -130,3 +130,8 @@ pub fn grows(args: &[Bytes]) -> bool {
 pub fn adds_data(args: &[Bytes]) -> bool {
     table::find(as_user::split(args).1).is_some_and(super::evict::adds_data)
 }
+
+/// Whether a request finds out by itself if a full disk has room for what it does.
+pub(crate) fn checks_disk(args: &[Bytes]) -> bool {
+    is_script(args) || table::find(args).is_some_and(|spec| spec.name == "script|load")
+}

@@ -15,9 +15,9 @@ use super::prefetch::Prefetcher;
 use super::script_keys::Scanner;
 use super::{Call, CommandResult, as_user, evict};
 use crate::executor::CommandError;
-use crate::keyspace::cache::OUT_OF_MEMORY;
+use crate::keyspace::cache::{DISK_FULL, OUT_OF_MEMORY};
 use crate::keyspace::row::{Kind, Row};
-use crate::keyspace::spec::{NO_SCRIPT, PUBSUB, READ, WRITE};
+use crate::keyspace::spec::{DENY_OOM, NO_SCRIPT, PUBSUB, READ, Spec, WRITE};
 use crate::keyspace::{Answer, Bucket, lock};
 use base::Bytes;
 use lua::{Abort, Engine, Host, Limits, Mode, Value, refusal};
@@ -28,6 +28,9 @@ const SCRIPTS: Bucket = Bucket(lock::BUCKET.0 - 2);
 
 /// How long a script that came with EVAL is known by its SHA1 without being sent again.
 const KEPT_MS: u64 = 86_400_000;
+
+/// A full disk still takes a script of so many bytes, since clients load the one that releases a lock.
+const LOADED_WHEN_FULL_MAX: usize = 16 << 10;
 
 /// Calls that a script makes at most once a row was missing.
 const BLIND_MAX: u32 = 1_000;
@@ -74,12 +77,11 @@ impl<'c, 'a, 't> World<'c, 'a, 't> {
 impl Host for World<'_, '_, '_> {
     fn call(&mut self, args: &[Bytes], mode: Mode) -> Result<Value, Abort> {
         let refused = |text: &str| Ok(Value::error(text));
-        let bucket = as_user::name(self.on.bucket);
-        if let Some(user) = &self.on.user
+        if self.on.user.is_some()
             && let Some(spec) = as_user::about_no_key(args)
-            && let Err(denied) = user.may(&spec, args, bucket)
+            && let Some(denial) = self.deny(&spec, args)
         {
-            return refused(as_user::denied(&denied));
+            return refused(denial);
         }
         if let Some(value) = self.own(args) {
             return Ok(value);
@@ -104,8 +106,15 @@ impl Host for World<'_, '_, '_> {
         if mode.read_only && spec.has(WRITE | PUBSUB) {
             return refused(refusal::READ_ONLY);
         }
-        if let Some(Err(denied)) = self.on.user.as_ref().map(|user| user.may(spec, args, bucket)) {
-            return refused(as_user::denied(&denied));
+        if let Some(denial) = self.deny(spec, args) {
+            return refused(denial);
+        }
+        // A disk's reserve is kept for deletes, so here a script that has written is undone.
+        if spec.has(DENY_OOM) && self.on.executor.is_disk_full(self.on.bucket) {
+            if self.has_written {
+                self.on.executor.abort(Answer::Error(DISK_FULL.into()));
+            }
+            return refused(DISK_FULL);
         }
         // As in Redis, a script that has written may go on, since it could not be undone.
         if !self.has_written && spec.has(WRITE) {
@@ -161,6 +170,13 @@ impl Host for World<'_, '_, '_> {
 }
 
 impl World<'_, '_, '_> {
+    /// Returns the error if the user may not call a command, and notes it for the logs.
+    fn deny<R>(&mut self, spec: &Spec<R>, args: &[Bytes]) -> Option<&'static str> {
+        let denied = self.on.user.as_ref()?.may(spec, args, as_user::name(self.on.bucket)).err()?;
+        self.on.executor.denials.note(spec.name, self.on.bucket, &denied);
+        Some(as_user::denied(&denied))
+    }
+
     /// Commands that are about no key.
     fn own(&mut self, args: &[Bytes]) -> Option<Value> {
         let name = &args[0];
@@ -284,9 +300,11 @@ pub(super) fn eval(on: &mut Call) -> CommandResult {
     run(on, source, false)
 }
 
-/// A script that is used is known for another day.
+/// A script that is used is known for another day, unless the disk is full.
 fn keep_on(on: &mut Call, sha: &str, source: &Bytes) {
-    if on.executor.find(SCRIPTS, sha.as_bytes()).is_none_or(|row| ends_soon(on, &row)) {
+    if on.executor.find(SCRIPTS, sha.as_bytes()).is_none_or(|row| ends_soon(on, &row))
+        && !on.executor.is_disk_full(SCRIPTS)
+    {
         keep(on, sha, source, Some(on.executor.now_ms() + KEPT_MS));
     }
 }
@@ -333,6 +351,9 @@ pub(super) fn load(on: &mut Call) -> CommandResult {
     let sha = with_engine(|engine| engine.check(&source)).map_err(|text| text.to_vec())?;
     let known = on.executor.find(SCRIPTS, sha.as_bytes());
     if known.is_none_or(|row| row.expires_at_ms.is_some()) {
+        if source.len() > LOADED_WHEN_FULL_MAX && on.executor.is_disk_full(SCRIPTS) {
+            return Err(DISK_FULL.into());
+        }
         keep(on, &sha, &source, None);
     }
     Ok(Answer::Bytes(sha.into()))

@@ -8,7 +8,7 @@
 
 use super::bounds::Bounds;
 use super::place::{FORMAT, PrepareRecord, TAG_COMMIT, TAG_PREPARE, encode_keys, place};
-use super::{Step, Vote};
+use super::{Shortage, Step, Vote};
 use crate::changes::{Change, Changes, RowKey};
 use crate::keyspace::computed::RowChange;
 use crate::keyspace::row::{Owner, Row};
@@ -22,7 +22,10 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
     let mut vote = Vote::Yes;
     match step {
         Step::Lock { rows: wanted, .. } => {
-            let live = |at: &RowKey| rows.get(at).filter(|row| !row::has_ended(at, row, stamp));
+            let live = |at: &RowKey| match Shortage::bucket_of(at) {
+                Some(bucket) => Shortage::row(rows, bucket),
+                None => rows.get(at).filter(|row| !row::has_ended(at, row, stamp)),
+            };
             vote = Vote::Locked { at: stamp, rows: wanted.iter().map(live).collect() };
         }
         Step::Guard { prefix, after, .. } => {

@@ -30,6 +30,7 @@ mod bounds;
 mod ledger;
 mod place;
 mod prefix;
+mod room;
 mod step;
 mod vote;
 
@@ -38,6 +39,7 @@ pub use bounds::{Bounds, is_bounds, position};
 pub use ledger::{Ledger, Prepared, changed_key};
 pub use place::{SPACE, TransactionId};
 pub use prefix::Prefix;
+pub use room::Shortage;
 pub use step::Step;
 pub use vote::Vote;
 

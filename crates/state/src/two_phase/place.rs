@@ -20,6 +20,7 @@ pub(super) const FORMAT: u8 = 1;
 pub(super) const TAG_PREPARE: u8 = 1;
 pub(super) const TAG_COMMIT: u8 = 2;
 pub(super) const TAG_BOUNDS: u8 = 3;
+pub(super) const TAG_ROOM: u8 = 4;
 
 /// A random number of the process that runs the transaction, and a counter there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -22,6 +22,18 @@ pub enum Denied {
     Sort(&'static str),
 }
 
+impl Denied {
+    /// What kind of thing is refused, and its name, as `ACL LOG` has them.
+    pub fn reason_and_object(&self) -> (&'static str, &[u8]) {
+        match self {
+            Denied::Command(name) => ("command", name.as_bytes()),
+            Denied::Key(key) => ("key", key),
+            Denied::Channel(channel) => ("channel", channel),
+            Denied::Sort(option) => ("key", option.as_bytes()),
+        }
+    }
+}
+
 /// What is done with a path of the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathAccess {

@@ -4,8 +4,8 @@
 use crate::resp::commands::pubsub;
 use crate::resp::conn::Conn;
 use crate::resp::reply::errors::{self, CommandError, NO_AUTH};
+use crate::resp::server::access;
 use crate::resp::server::shared::Server;
-use crate::resp::server::{access, discovery};
 use crate::resp::table::{self, Spec};
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, Time};
@@ -31,10 +31,8 @@ pub fn admit(
         server.denied(conn, now, &denied);
         return Err(errors::refusal(&denied));
     }
-    if spec.name == "publish" && discovery::is_event_channel(&args[1]) {
-        let why = "' is a channel of Sentinel's events, on which only the server publishes; choose \
-                   another name";
-        return Err(CommandError::quoting("ERR '", &args[1], why));
+    if spec.name == "publish" {
+        state::redis::check_channel(&args[1])?;
     }
     // Inside another command, the shard would answer with the whole row.
     if access::hides_secrets(conn, server, spec) && (conn.multi.is_some() || conn.last != spec.name)

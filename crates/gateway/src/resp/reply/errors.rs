@@ -94,10 +94,7 @@ fn not_done(reason: &NotDone) -> CommandError {
         NotDone::Deadline => CommandError::of(
             "TRYAGAIN the deadline passed before it began: not done, send it again",
         ),
-        NotDone::DiskFull => CommandError::of(
-            "OOM the disk is full: not done; reads and deletes still work, and writes resume once \
-             space is free",
-        ),
+        NotDone::DiskFull => CommandError::of(state::keyspace::cache::DISK_FULL),
         NotDone::Stopping => {
             CommandError::of("TRYAGAIN this node is stopping: not done, send it to another node")
         }

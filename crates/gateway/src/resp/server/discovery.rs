@@ -16,17 +16,6 @@ use std::net::SocketAddr;
 /// The channel on which a Sentinel announces a new master.
 const SWITCH_MASTER: Bytes = Bytes::from_static(b"+switch-master");
 
-/// The channels of Sentinel's events, on which clients trust what they hear.
-const EVENTS: &str = "+switch-master +reset-master +sdown -sdown +odown -odown +slave +sentinel \
-    -dup-sentinel +sentinel-address-switch +sentinel-address-update +sentinel-invalid-addr +monitor \
-    -monitor +set +reboot +role-change -role-change +new-epoch +vote-for-leader +try-failover \
-    +elected-leader +selected-slave +promoted-slave +convert-to-slave +fix-slave-config \
-    +config-update-from +slave-reconf-sent +slave-reconf-sent-be +slave-reconf-inprog \
-    +slave-reconf-done -slave-reconf-sent-timeout +failover-detected +failover-end \
-    +failover-end-for-timeout +failover-state-select-slave +failover-state-send-slaveof-noone \
-    +failover-state-wait-promotion +failover-state-reconf-slaves -failover-abort-not-elected \
-    -failover-abort-no-good-slave -failover-abort-slave-timeout +tilt -tilt";
-
 /// A node at the address that one client can use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Endpoint<'a> {
@@ -67,13 +56,6 @@ impl Directory {
     pub fn ranked(&self, options: &Options, conn: &Conn, name: &[u8]) -> Vec<Endpoint<'_>> {
         rank(&self.members, options, conn, name)
     }
-}
-
-/// Whether only the server may publish on a channel. A client that hears of a new master connects
-/// to that address, and sends its password there.
-pub fn is_event_channel(channel: &[u8]) -> bool {
-    matches!(channel, [b'+' | b'-', b'a'..=b'z', ..])
-        && EVENTS.split(' ').any(|event| event.as_bytes() == channel)
 }
 
 /// Whether a client came through the listener with TLS.

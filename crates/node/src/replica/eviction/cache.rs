@@ -3,9 +3,11 @@
 use super::recency::Recency;
 use super::sizes::Sizes;
 use super::slice::{SLICE_BYTES, Sample, Slice};
+use super::values::Values;
 use base::{Bytes, KeyRange, Stamp};
 use state::keyspace::cache::{CacheLimit, Policy};
-use state::keyspace::row;
+use state::keyspace::row::{self, ValueId};
+use state::kv::Bucket;
 use std::collections::BTreeMap;
 use storage::engine::Lookup;
 
@@ -25,10 +27,13 @@ pub(super) struct Cache {
     limit: CacheLimit,
     pub recency: Recency,
     sizes: Sizes,
+    values: Values,
     /// Where the next slice begins.
     hand: Bytes,
-    /// The slice that is being read, and how rows have changed in size since it began.
-    reading: Option<(u64, BTreeMap<Bytes, i64>)>,
+    /// The number of the slice that began last.
+    slice: u64,
+    /// While that slice is being read: how rows have changed in size since it began.
+    reading: Option<BTreeMap<Bytes, i64>>,
     /// Whether the hand has been all the way round.
     is_measured: bool,
     /// Bytes that the hand has to pass for the writes so far.
@@ -39,8 +44,6 @@ pub(super) struct Cache {
     /// The keys that are about to be evicted, each with its bytes and the time of the choice.
     victims: BTreeMap<Bytes, (u64, Stamp)>,
     victim_bytes: u64,
-    /// About how many bytes of pages belong to deleted keys, and when that last changed.
-    releasing: (u64, Stamp),
     /// The mean size of the pages that the hand met last.
     page_bytes: u64,
 }
@@ -52,7 +55,9 @@ impl Cache {
             limit,
             recency: Recency::new(entries(limit, whole_bytes)),
             sizes: Sizes::new(),
+            values: Values::new(whole_bytes),
             hand: Bytes::new(),
+            slice: 0,
             reading: None,
             is_measured: false,
             debt: 0,
@@ -60,7 +65,6 @@ impl Cache {
             barren_passes: 0,
             victims: BTreeMap::new(),
             victim_bytes: 0,
-            releasing: (0, Stamp(0)),
             page_bytes: 1_000,
         }
     }
@@ -69,15 +73,13 @@ impl Cache {
     pub fn set_limit(&mut self, limit: CacheLimit, whole_bytes: u64) {
         if limit != self.limit {
             let former = std::mem::replace(self, Cache::new(limit, whole_bytes));
-            if former.recency.suits(entries(limit, whole_bytes)) {
-                self.recency = former.recency;
-            }
+            self.recency.take_over(&former.recency);
         }
     }
 
     /// Its size without what is being deleted.
     pub fn used_bytes(&self) -> u64 {
-        self.sizes.total().saturating_sub(self.victim_bytes + self.releasing.0)
+        self.sizes.total().saturating_sub(self.victim_bytes)
     }
 
     pub fn is_full(&self) -> bool {
@@ -102,37 +104,39 @@ impl Cache {
     }
 
     /// Follows a change of the row at `place`. Returns whether that is the eviction of a key.
-    pub fn note(&mut self, place: &Bytes, old: Lookup, new: Option<&Bytes>, now: Stamp) -> bool {
+    pub fn note(&mut self, place: &Bytes, old: Lookup, new: Option<&Bytes>) -> bool {
+        let value = row::value_of_page(place);
+        if value.is_some_and(|id| self.values.is_released(id)) {
+            return false;
+        }
         let size = |row: &Bytes| (place.len() + row.len()) as u64;
-        let (is_key, new_bytes) = (row::key_in(place).is_some(), new.map_or(0, size));
+        let new_bytes = new.map_or(0, size);
         let old_bytes = match &old {
             Lookup::Found(row) => size(row),
             Lookup::Absent => 0,
-            Lookup::Unknown if new.is_none() && !is_key => self.page_bytes,
+            Lookup::Unknown if new.is_none() && value.is_some() => self.page_bytes,
             Lookup::Unknown => new_bytes,
         };
         let growth = new_bytes as i64 - old_bytes as i64;
         self.sizes.add(place, growth);
-        if let Some((_, changed)) = &mut self.reading {
+        if let Some(id) = value {
+            self.values.add(id, growth);
+        }
+        if let Some(changed) = &mut self.reading {
             *changed.entry(place.clone()).or_default() += growth;
         }
         self.quiet_passes = 0;
-        match (&old, new) {
-            (_, Some(_)) => self.debt += new_bytes * self.pace(),
-            (Lookup::Found(row), None) if is_key => {
-                let bytes = self.bytes_of_pages(row::pages_made(row));
-                if bytes > 0 {
-                    self.releasing = (self.releasing.0 + bytes, now);
-                }
-            }
-            (_, None) if !is_key => {
-                self.releasing = (self.releasing.0.saturating_sub(old_bytes), now)
-            }
-            (_, None) => {}
-        }
+        self.debt += new_bytes * self.pace();
         let Some((bytes, _)) = self.victims.remove(place) else { return false };
         self.victim_bytes -= bytes;
         new.is_none()
+    }
+
+    /// A large value has been deleted, and its pages are left to the sweep.
+    pub fn release(&mut self, bucket: Bucket, id: ValueId) {
+        let bytes = self.values.release(id, self.slice);
+        self.sizes.remove(&row::pages(bucket, id).0, bytes);
+        self.quiet_passes = 0;
     }
 
     /// How many bytes the hand must pass for one that is written.
@@ -143,18 +147,11 @@ impl Cache {
         }
     }
 
-    fn bytes_of_pages(&self, pages: u32) -> u64 {
-        u64::from(pages) * self.page_bytes
-    }
-
     /// Gives up on deletions that have not happened, for example of keys that a transaction held.
     pub fn spare_overdue(&mut self, now: Stamp) {
         let is_recent = |since: Stamp| now.millis() < since.millis() + VICTIM_MS_MAX;
         self.victims.retain(|_, (_, since)| is_recent(*since));
         self.victim_bytes = self.victims.values().map(|(bytes, _)| bytes).sum();
-        if !is_recent(self.releasing.1) {
-            self.releasing.0 = 0;
-        }
     }
 
     /// Whether the hand should move now. What is not urgent waits for the node's next round.
@@ -163,29 +160,23 @@ impl Cache {
         let is_urgent = !self.is_measured
             || self.debt >= (step * self.pace()).min(SLICE_BYTES)
             || may_evict && self.may_have_candidates() && self.excess() > step / 16;
-        let has_news = self.excess() > 0 && (self.quiet_passes < 2 || self.may_have_candidates());
+        let has_news = self.quiet_passes < 2 || self.excess() > 0 && self.may_have_candidates();
         self.reading.is_none() && (is_urgent || is_round && (self.debt > 0 || has_news))
     }
 
     /// The rows with which the slice of this number begins.
     pub fn begin_slice(&mut self, number: u64) -> KeyRange {
-        self.reading = Some((number, BTreeMap::new()));
+        (self.slice, self.reading) = (number, Some(BTreeMap::new()));
         KeyRange { start: self.hand.clone(), end: None }
     }
 
     /// Takes a slice that has been read, and returns its victims.
-    pub fn found(&mut self, slice: Slice, now: Stamp, may_evict: bool) -> Vec<Sample> {
-        let Some((_, changed)) = self.reading.take_if(|(number, _)| *number == slice.number) else {
+    pub fn found(&mut self, mut slice: Slice, now: Stamp, may_evict: bool) -> Vec<Sample> {
+        let Some(changed) = self.reading.take_if(|_| self.slice == slice.number) else {
             return Vec::new();
         };
         let range = KeyRange { start: std::mem::take(&mut self.hand), end: slice.end.clone() };
-        let growth = changed.iter().filter(|(place, _)| range.contains(place)).map(|it| it.1).sum();
-        self.sizes.measured(
-            &range.start,
-            range.end.as_ref(),
-            slice.bytes.saturating_add_signed(growth),
-        );
-        self.page_bytes = slice.page_bytes.checked_div(slice.pages).unwrap_or(self.page_bytes);
+        self.measure(&mut slice, &range, &changed);
         let is_whole = range.start.is_empty() && range.end.is_none();
         self.debt = if is_whole { 0 } else { self.debt.saturating_sub(slice.bytes) };
         let ranked = slice.keys.into_iter().filter_map(|key| Some((self.rank(&key, now)?, key)));
@@ -206,6 +197,21 @@ impl Cache {
             may_evict && !changed.contains_key(&key.place) && !self.is_victim(&key.place)
         });
         self.choose(candidates, now)
+    }
+
+    /// Corrects the sizes by a slice, and by what has changed while it was read.
+    fn measure(&mut self, slice: &mut Slice, range: &KeyRange, changed: &BTreeMap<Bytes, i64>) {
+        let mut values = std::mem::take(&mut slice.values);
+        let mut key_bytes = (slice.bytes - slice.page_bytes) as i64;
+        for (place, growth) in changed.iter().filter(|(place, _)| range.contains(place)) {
+            match row::value_of_page(place) {
+                Some(id) => *values.entry(id).or_default() += growth,
+                None => key_bytes += growth,
+            }
+        }
+        let bytes = key_bytes + self.values.measured(slice.number, range, values);
+        self.sizes.measured(&range.start, range.end.as_ref(), bytes.max(0) as u64);
+        self.page_bytes = slice.page_bytes.checked_div(slice.pages).unwrap_or(self.page_bytes);
     }
 
     /// The lower a key's rank is, the sooner it is evicted. It has none if the policy spares it, or if it
@@ -235,7 +241,7 @@ impl Cache {
             if self.excess() == 0 {
                 break;
             }
-            let bytes = key.bytes + self.bytes_of_pages(key.pages);
+            let bytes = key.bytes + key.value.map_or(0, |id| self.values.bytes_of(id));
             self.victims.insert(key.place.clone(), (bytes, now));
             self.victim_bytes += bytes;
             chosen.push(key);

@@ -1,9 +1,9 @@
 //! Keeps the caches of a shard within their size limits. All of this is in the leader's memory.
 //!
 //! `SET` does not read what it replaces, so nobody knows a cache's exact size. A *hand* therefore goes
-//! round its rows like that of a clock, one slice at a time. Each slice is measured (`sizes`). Keys lie in
-//! the order of their hashes, so a slice is also a random sample, and its least recently used keys
-//! (`recency`) are the victims while the cache is too large. Redis samples in the same way.
+//! round its rows like that of a clock, one slice at a time. Each slice is measured (`sizes`, `values`).
+//! Keys lie in the order of their hashes, so a slice is also a random sample, and its least recently used
+//! keys (`recency`) are the victims while the cache is too large. Redis samples in the same way.
 //!
 //! Writes pay for the hand's movement: it goes round once while an eighth of the limit is written. If it
 //! falls behind, writes to the cache wait for it.
@@ -15,11 +15,12 @@ mod cache;
 mod recency;
 mod sizes;
 mod slice;
+#[cfg(test)]
+mod tests;
+mod values;
 
 pub(crate) use slice::Slice;
 
-use crate::core::Core;
-use crate::core::descriptor::Descriptor;
 use base::{KeyRange, Stamp};
 use cache::Cache;
 use slice::Sample;
@@ -28,6 +29,7 @@ use state::keyspace::row;
 use state::kv::{Batch, Bucket, Op};
 use state::{Change, Changes, RowKey};
 use std::collections::BTreeMap;
+use storage::engine::Lookup;
 
 /// The caches in one shard.
 #[derive(Debug, Default)]
@@ -73,18 +75,19 @@ impl Caches {
 
     /// Whether a batch adds data to such a cache.
     pub fn refuse(&self, batch: &Batch) -> bool {
-        self.led.values().any(Cache::is_full)
-            && batch
-                .ops
-                .iter()
-                .filter_map(|(bucket, op)| op.fills(*bucket))
-                .any(|it| self.is_full(it))
+        self.led.values().any(Cache::is_full) && batch.fills().any(|it| self.is_full(it))
     }
 
     /// Whether a batch must wait, because it may add data to a cache whose hand has fallen behind.
     pub fn delay(&self, batch: &Batch) -> bool {
         let is_behind = |bucket| self.led.get(bucket).is_some_and(Cache::is_behind);
         batch.ops.iter().any(|(bucket, op)| is_behind(bucket) && op.grows())
+    }
+
+    /// The same for a transaction that locks these rows to write them.
+    pub fn delay_locks(&self, rows: &[RowKey]) -> bool {
+        let mut caches = rows.iter().filter_map(|at| self.led.get(&row::bucket_of(at.space)?));
+        caches.any(Cache::is_behind)
     }
 
     /// Whether a key is still to be evicted.
@@ -112,13 +115,12 @@ impl Caches {
         }
     }
 
-    /// Follows changes that are about to be written.
+    /// Follows changes that are about to be written, and counts the evictions among them.
     pub fn note(
         &mut self,
-        core: &mut Core,
-        descriptor: &Descriptor,
-        now: Stamp,
         changes: &Changes,
+        mut look_up: impl FnMut(&RowKey) -> Lookup,
+        evicted_keys: &mut BTreeMap<Bucket, u64>,
     ) {
         for change in changes {
             let (at, new) = match change {
@@ -129,9 +131,15 @@ impl Caches {
                     continue;
                 }
             };
-            if let Some(cache) = self.of(at) {
-                let old = descriptor.look_up(&mut core.engine, at);
-                core.evicted_keys += u64::from(cache.note(&at.key, old, new, now));
+            if let Some((bucket, value)) = new.and(row::released_value(at))
+                && let Some(cache) = self.led.get_mut(&bucket)
+            {
+                cache.release(bucket, value);
+            } else if let Some(bucket) = row::bucket_of(at.space)
+                && let Some(cache) = self.led.get_mut(&bucket)
+                && cache.note(&at.key, look_up(at), new)
+            {
+                *evicted_keys.entry(bucket).or_default() += 1;
             }
         }
     }
@@ -139,7 +147,7 @@ impl Caches {
     /// The slices that a leader wants to read now, each with the rows from which it is cut.
     pub fn next_slices(
         &mut self,
-        core: &Core,
+        may_evict: bool,
         now: Stamp,
         is_round: bool,
     ) -> Vec<(Slice, KeyRange)> {
@@ -149,7 +157,7 @@ impl Caches {
             if is_round {
                 cache.spare_overdue(now);
             }
-            if cache.wants_slice(is_round, core.is_map_current) {
+            if cache.wants_slice(is_round, may_evict) {
                 self.slices += 1;
                 wanted.push((Slice::new(*bucket, self.slices), cache.begin_slice(self.slices)));
             }
@@ -163,9 +171,9 @@ impl Caches {
     }
 
     /// Takes a slice that has been read, and returns the batch that evicts its victims.
-    pub fn found(&mut self, core: &Core, slice: Slice, now: Stamp) -> Option<Batch> {
+    pub fn found(&mut self, may_evict: bool, slice: Slice, now: Stamp) -> Option<Batch> {
         let bucket = slice.bucket;
-        let samples = self.led.get_mut(&bucket)?.found(slice, now, core.is_map_current);
+        let samples = self.led.get_mut(&bucket)?.found(slice, now, may_evict);
         let victim = |it: Sample| Some((row::key_of_place(&it.place).ok()?.1, it.version));
         Some(state::redis::eviction(bucket, samples.into_iter().filter_map(victim)))
             .filter(|batch| !batch.ops.is_empty())

@@ -16,13 +16,20 @@ const TAG_MASK: u64 = (1 << TAG_BITS) - 1;
 pub(super) struct Recency(Vec<[u64; WAYS]>);
 
 impl Recency {
+    /// A table with about so many entries. The number of its sets is a power of two.
     pub fn new(entries: usize) -> Recency {
-        Recency(vec![[0; WAYS]; entries.div_ceil(WAYS).max(1)])
+        Recency(vec![[0; WAYS]; (entries / WAYS * 3 / 4).next_power_of_two()])
     }
 
-    /// Whether the table has about so many entries.
-    pub fn suits(&self, entries: usize) -> bool {
-        (entries / 2..=2 * entries).contains(&(WAYS * self.0.len()))
+    /// Takes the newest times from a table of any size.
+    pub fn take_over(&mut self, former: &Recency) {
+        let (sets, former_sets) = (self.0.len(), former.0.len());
+        for set in 0..sets.max(former_sets) {
+            for entry in former.0[set % former_sets].into_iter().filter(|entry| *entry != 0) {
+                let oldest = self.0[set % sets].iter_mut().min().expect("a set has entries");
+                *oldest = entry.max(*oldest);
+            }
+        }
     }
 
     pub fn touch(&mut self, key: &[u8], now: Stamp) {
@@ -36,7 +43,8 @@ impl Recency {
     /// When a key was last used, or 0 if that is not known.
     pub fn used_ms(&self, key: &[u8]) -> u64 {
         let (set, tag) = self.locate(key);
-        self.0[set].iter().find(|entry| **entry & TAG_MASK == tag).map_or(0, |it| it >> TAG_BITS)
+        let entries = self.0[set].iter().filter(|entry| **entry & TAG_MASK == tag);
+        entries.max().map_or(0, |it| it >> TAG_BITS)
     }
 
     fn locate(&self, key: &[u8]) -> (usize, u64) {

@@ -2,7 +2,7 @@
 //!
 //! A change whose size is known corrects its range at once. The others show when the hand comes by again.
 
-use base::Bytes;
+use base::{Bytes, KeyRange};
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
@@ -28,6 +28,19 @@ impl Sizes {
         let mut before = self.ranges.range_mut::<[u8], _>((Unbounded, Included(place)));
         *before.next_back().expect("a range begins at the empty place").1 += bytes;
         self.total += bytes;
+    }
+
+    /// The rows in `places`, which had so many bytes, no longer count.
+    pub fn remove(&mut self, places: &KeyRange, bytes: u64) {
+        let mut left = bytes as i64;
+        let until = places.end.as_ref().map_or(Unbounded, Excluded);
+        for (start, had) in self.ranges.range_mut::<Bytes, _>((Unbounded, until)).rev() {
+            let taken = left.min(*had).max(0);
+            (*had, left, self.total) = (*had - taken, left - taken, self.total - taken);
+            if *start <= places.start {
+                break;
+            }
+        }
     }
 
     /// The rows from `start`, where a range begins, up to `end` have so many bytes.

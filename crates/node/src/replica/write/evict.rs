@@ -10,7 +10,7 @@ use base::Failure;
 use state::keyspace::cache::FULL;
 use state::keyspace::row;
 use state::kv::Batch;
-use state::two_phase::position;
+use state::two_phase::{Step, position};
 use state::{Command, redis};
 
 /// Returns the command if it may go on. A write is refused if its cache is full, and halts the queue if
@@ -29,7 +29,13 @@ pub(super) fn admit(cx: &mut Context, on: &mut Drafting, next: Proposal) -> Opti
 
 /// Whether a command waits until the hand of its cache has caught up.
 pub(super) fn must_wait(data: &Data, next: &Proposal) -> bool {
-    matches!(&next.command, Command::Kv(batch) | Command::Once { batch, .. } if data.caches.delay(batch))
+    match &next.command {
+        Command::Kv(batch) | Command::Once { batch, .. } => data.caches.delay(batch),
+        Command::TwoPhase(step) => {
+            matches!(&**step, Step::Lock { exclusive: true, rows, .. } if data.caches.delay_locks(rows))
+        }
+        _ => false,
+    }
 }
 
 /// Whether it adds data to a full cache. One that has been blocked was accepted before.

@@ -143,7 +143,7 @@ fn run(
 ) -> Result<Executed, Vec<Bytes>> {
     let recent = (&data.history, &data.fetches.listings);
     let mut view = View::new(&data.descriptor, recent, (engine, collections), Some(lead)).at(stamp);
-    view.caches = Some(&data.caches);
+    (view.caches, view.is_disk_full) = (Some(&data.caches), data.is_disk_full);
     let mut changes = Changes::new();
     let reply = data.machine.apply(stamp, command, &view, &mut changes);
     let logged = match command.is_computed() {

@@ -3,6 +3,8 @@
 use crate::core::subscribers::Subscribers;
 use base::{Bytes, Stamp};
 use state::keyspace::events::Events;
+use state::kv::Bucket;
+use state::two_phase::Shortage;
 use state::{RowKey, Rows};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Known<'a> {
     pub rows: &'a BTreeMap<RowKey, Option<Bytes>>,
     pub times: &'a BTreeMap<RowKey, Stamp>,
+    pub shortages: &'a BTreeMap<Bucket, Shortage>,
     pub missing: RefCell<BTreeSet<RowKey>>,
     pub events: Events,
     pub subscribers: &'a Subscribers,
@@ -52,6 +55,14 @@ impl Rows for Known<'_> {
 
     fn events(&self) -> Events {
         self.events
+    }
+
+    fn is_full(&self, bucket: Bucket) -> bool {
+        self.shortages.get(&bucket).is_some_and(|it| it.in_cache)
+    }
+
+    fn is_disk_full(&self, bucket: Bucket) -> bool {
+        self.shortages.get(&bucket).is_some_and(|it| it.on_disk)
     }
 
     fn subscribers(&self, sharded: bool, channel: &Bytes) -> u64 {

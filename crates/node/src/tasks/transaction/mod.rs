@@ -34,13 +34,16 @@ use base::Backoff;
 use base::{Bytes, Failure, KeyRange, Mono, NotDone, Refusal, ShardId, Stamp};
 use guards::{Covered, Guards, Span, span_of};
 use known_rows::Known;
+use state::keyspace::cache::FULL;
 use state::keyspace::computed::{self, RowChange};
 use state::keyspace::row::{self, Owner, ValueId};
 use state::keyspace::sharded::{at_position, is_sharded};
 use state::kv::{self, BUCKETS, Batch, Bucket, Op, Outcome, ReadOutcome};
 use state::meta::GAP;
-use state::two_phase::{Bounds, Prefix, Step, TransactionId, Vote, changed_key, is_bounds};
-use state::{Change, Changes, RowKey};
+use state::two_phase::{
+    Bounds, Prefix, Shortage, Step, TransactionId, Vote, changed_key, is_bounds,
+};
+use state::{Change, Changes, RowKey, Rows};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -76,6 +79,8 @@ pub(super) struct Transaction {
     exclusive: BTreeSet<RowKey>,
     /// The shards of large values.
     values: BTreeMap<(Bucket, ValueId), ShardId>,
+    /// The buckets for which a shard that it has locked has no room.
+    shortages: BTreeMap<Bucket, Shortage>,
     guards: Guards,
     covered: Covered,
     /// When each key was locked, by its own shard's time. Its TTL counts from there, and that is
@@ -184,6 +189,7 @@ impl Transactions {
             rows: BTreeMap::new(),
             exclusive: BTreeSet::new(),
             values: BTreeMap::new(),
+            shortages: BTreeMap::new(),
             guards,
             covered: Covered::default(),
             times: BTreeMap::new(),
@@ -223,6 +229,7 @@ impl Transactions {
         transaction.rows.clear();
         transaction.exclusive.clear();
         transaction.values.clear();
+        transaction.shortages.clear();
         transaction.covered = Covered::default();
         transaction.times.clear();
         transaction.now = None;
@@ -289,7 +296,11 @@ impl Transactions {
         let Some(transaction) = self.open.get(&id) else { return };
         let (name, since) = (transaction.name, transaction.since);
         let writes = transaction.batch.writes();
+        let has_script = transaction.batch.has_script();
+        let may_lack_room =
+            |it: &Bucket| writes && (has_script || cx.cluster.map.caches.contains_key(&it.0));
         let mut shares: BTreeMap<(ShardId, bool), Vec<RowKey>> = BTreeMap::new();
+        let mut asked_for_room = BTreeSet::new();
         for at in rows {
             let shards = match at.key.is_empty() {
                 true => self.shards_of_space(cx, &at),
@@ -305,6 +316,10 @@ impl Transactions {
                 let share = shares.entry((shard, exclusive)).or_default();
                 share.push(at.clone());
                 share.extend(moves.then(Bounds::at));
+                let bucket = row::bucket_of(at.space).filter(may_lack_room);
+                share.extend(
+                    bucket.filter(|it| asked_for_room.insert((shard, *it))).map(Shortage::at),
+                );
             }
         }
         // The requests of one round may overtake each other, so only earlier rounds count.
@@ -444,11 +459,12 @@ impl Transactions {
         let (events, wall) = (cx.core.events, cx.core.now.wall);
         let Some(transaction) = self.open.get_mut(&id) else { return };
         transaction.now = transaction.now.or_else(|| transaction.times.values().max().copied());
-        let Transaction { rows, times, has_waited, .. } = &*transaction;
+        let Transaction { rows, times, shortages, has_waited, .. } = &*transaction;
         let now = transaction.now.unwrap_or(Stamp(wall.0));
         let known = Known {
             rows,
             times,
+            shortages,
             missing: RefCell::default(),
             events,
             subscribers: &cx.core.subscribers,
@@ -456,6 +472,9 @@ impl Transactions {
             has_waited: *has_waited,
         };
         let (mut changes, batch) = (Changes::new(), &transaction.batch);
+        if !shortages.is_empty() && !has_waited && batch.fills().any(|it| known.is_full(it)) {
+            return self.end(cx, id, Err(Failure::Refused(FULL)));
+        }
         let outcome = match batch.writes() {
             true => kv::apply(now, batch, &known, &mut changes),
             false => match kv::read(batch, now, now, &known) {
@@ -736,6 +755,10 @@ impl Transaction {
         let whole =
             rows.iter().find(|at| at.key.is_empty()).and_then(|at| row::bucket_of(at.space));
         for (at, row) in rows.into_iter().zip(found) {
+            if let Some(bucket) = Shortage::bucket_of(&at) {
+                row.iter().for_each(|row| self.shortages.entry(bucket).or_default().add(row));
+                continue;
+            }
             if let Some(bucket) = whole.filter(|_| is_bounds(&at)) {
                 self.covered.add(Prefix { bucket, start: Bytes::new() }, span, row);
                 continue;

@@ -142,11 +142,7 @@ pub enum Owner {
 pub fn owner(at: &RowKey) -> Owner {
     let of = |bucket: Bucket| match *at.key.first()? {
         TAG_KEY => Some(Owner::Key(bucket, key_of_place(&at.key).ok()?.1)),
-        TAG_PAGE => {
-            let mut reader = Reader::new(at.key.slice(1..));
-            let (slot, id) = (big_endian(&mut reader).ok()?, big_endian(&mut reader).ok()?);
-            Some(Owner::Value(bucket, ValueId { slot, id }))
-        }
+        TAG_PAGE => Some(Owner::Value(bucket, value_of_page(&at.key)?)),
         _ => None,
     };
     let owner = match (at.space, at.key.first()) {
@@ -228,9 +224,17 @@ pub fn value_id_of_key(at: &RowKey, row: &Bytes) -> Option<ValueId> {
     LargeValue::of(&row).map(|large| large.value_id)
 }
 
-/// How many pages the value in a key's row has had. It is 0 if all of the value is in that row.
-pub fn pages_made(row: &Bytes) -> u32 {
-    Row::decode(row.clone()).ok().as_ref().and_then(LargeValue::of).map_or(0, |large| large.next)
+/// The large value whose page lies at a place of its bucket's space, if that is where pages lie.
+pub fn value_of_page(place: &[u8]) -> Option<ValueId> {
+    let (slot, rest) = place.strip_prefix(&[TAG_PAGE])?.split_first_chunk()?;
+    Some(ValueId { slot: u64::from_be_bytes(*slot), id: u64::from_be_bytes(*rest.first_chunk()?) })
+}
+
+/// The large value that is deleted as a whole, if a row is the tombstone of its first root.
+pub fn released_value(at: &RowKey) -> Option<(Bucket, ValueId)> {
+    let is_tombstone = at.space == Space::SHARD && at.key.first() == Some(&TAG_PAGE_TOMBSTONE);
+    let (bucket, value_id, page) = is_tombstone.then(|| of_page_tombstone(&at.key).ok())??;
+    (page == 0).then_some((bucket, value_id))
 }
 
 /// The key whose row lies at a place of its bucket's space, if that is where keys lie.
