@@ -3,7 +3,7 @@
 
 use super::file::File;
 use super::{Store, TablesError};
-use base::Mono;
+use base::{Mono, Random};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,8 @@ impl Check {
     }
 }
 
-/// Goes through the files in the order of their ids, which is that of their age.
+/// Goes through the files in the order of their ids, which is that of their age. After a start it
+/// begins at a random one, so that a node which restarts often still comes to all of them.
 pub(super) struct Scrubber {
     started: Mono,
     /// When the next check is due, unless one is running.
@@ -54,7 +55,10 @@ impl Scrubber {
             return None;
         }
         if !version.files().any(|file| self.left.contains(&file.id())) {
-            self.left = 0..version.files().map(|file| file.id() + 1).max()?;
+            let ids = Vec::from_iter(version.files().map(|file| file.id()));
+            let end = ids.iter().max()? + 1;
+            let drawn = ids[Random::new(self.started.0).below(ids.len() as u64) as usize];
+            self.left = if self.left.end == 0 { drawn..end } else { 0..end };
         }
         let files = version.files().filter(|file| self.left.contains(&file.id()));
         let file = files.min_by_key(|file| file.id())?.clone();

@@ -7,7 +7,7 @@
 //! If publishing fails at a point where the disk may have either manifest, the store deletes nothing
 //! and takes no more changes. The next start opens whichever manifest is there.
 
-use super::file::{Content, File, Row, id_of};
+use super::file::{Content, File, Row, id_of, start_of};
 use super::manifest::{Manifest, RUNS_MAX};
 use super::medium::{Medium, Unpublished};
 use super::output::{Counters, Destination, Draft};
@@ -185,10 +185,14 @@ impl Store {
             // No merge has had room.
             return Err(TablesError::Full);
         }
-        let rows =
-            run.map(|(key, value)| Ok(Row { key: key.clone(), value: value.cloned(), sequence }));
+        let run = Vec::from_iter(run);
         let sizes = Sizes::of(self.options.file_bytes_max, version.bytes()).upper_files;
-        let to = Destination { older: &version.runs, sizes, fences: &[], dead: &BTreeSet::new() };
+        let (fences, dead) = (&around_large_ids(&run, sizes.at_data_id), &BTreeSet::new());
+        let to = Destination { older: &version.runs, sizes, fences, dead };
+        let row = |(key, value): (&Key, Option<&Bytes>)| {
+            Ok(Row { key: key.clone(), value: value.cloned(), sequence })
+        };
+        let rows = run.into_iter().map(row);
         let (mut draft, mut edit) = (self.draft()?, Edit::default());
         edit.add(*next_run, draft.write(rows, &to)?);
         self.publish(&edit, &mut draft, 1)?;
@@ -292,6 +296,14 @@ impl Changes {
         let error = format!("an earlier change may have taken effect on the disk; {CHECK_DISK}");
         Err(TablesError::Io { doing: "changing the tables".to_owned(), error })
     }
+}
+
+/// The keys at which files must end, so that each data id with so many bytes has files of its own.
+fn around_large_ids(rows: &[(&Key, Option<&Bytes>)], bytes_min: u64) -> Vec<Key> {
+    let bytes = |(key, value): &(&Key, Option<&Bytes>)| key.len() + value.map_or(0, Bytes::len);
+    let of_ids = rows.chunk_by(|one, next| id_of(one.0) == id_of(next.0));
+    let large = of_ids.filter(|rows| rows.iter().map(bytes).sum::<usize>() as u64 >= bytes_min);
+    large.map(|rows| id_of(rows[0].0)).flat_map(|id| [id, id + 1].map(start_of)).collect()
 }
 
 /// Whether the guess is right for a file of the oldest run, which hides nothing.

@@ -582,6 +582,27 @@ fn appended_rows_are_written_once() {
     assert!(stats.merged_bytes < stats.flushed_bytes / 4 && stats.runs <= 5, "{stats:?}");
 }
 
+/// Its data id lies between two others, which are overwritten meanwhile and share their files.
+#[test]
+fn a_replica_that_arrives_beside_other_writes_is_written_once() {
+    let written = |rows_in_flush: u64| {
+        let (tables, mut random) = (ModelTables::new(), Random::new(1));
+        for flush in 0..200 {
+            let first = 1_000_000 + flush * rows_in_flush;
+            let mut rows = noise(&mut random, 2, first..first + rows_in_flush);
+            [1, 3].into_iter().for_each(|id| rows.extend(noise(&mut random, id, 0..2)));
+            ingest(&tables, &rows).unwrap();
+            settle(&tables, &[], Urgency::Busy);
+        }
+        settle(&tables, &[], Urgency::Idle);
+        assert_eq!(live_rows(&tables).0 as u64, 4 + 200 * rows_in_flush);
+        tables.stats()
+    };
+    let (without, with) = (written(0), written(300));
+    let merged = with.merged_bytes.saturating_sub(without.merged_bytes);
+    assert!(merged < with.flushed_bytes / 10, "{with:?}, and {without:?} without it");
+}
+
 #[test]
 fn a_reader_keeps_only_the_files_that_it_has_yet_to_read() {
     let scratch = Scratch::new();

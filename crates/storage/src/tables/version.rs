@@ -62,6 +62,11 @@ impl SortedRun {
         &self.files[self.positions(range)]
     }
 
+    /// Whether it may have a row in a range.
+    pub fn may_have_some(&self, range: &KeyRange) -> bool {
+        self.overlapping(range).iter().any(|file| file.may_have_some(range))
+    }
+
     fn positions(&self, range: &KeyRange) -> Range<usize> {
         let begins_inside =
             |file: &Arc<File>| range.end.as_ref().is_none_or(|end| file.first < *end);

@@ -262,6 +262,12 @@ impl<'a> Builder<'a> {
         (job.dropped, members) = members.into_iter().partition(|(_, file)| self.is_dead(file));
         members.sort_by(|one, other| one.1.first.cmp(&other.1.first));
         let (mut merged, mut reach) = (BTreeMap::<_, Vec<_>>::new(), None::<&Key>);
+        // A file of the target that only reaches over the range has to make way, and hinders no other.
+        if members.len() > 1 && !members[0].1.may_have_some(&job.range) {
+            let (run, file) = members.remove(0);
+            job.cost += file.bytes;
+            merged.insert(Reverse(run), vec![file]);
+        }
         for (at, (run, file)) in members.iter().enumerate() {
             let is_alone = reach.is_none_or(|reach| *reach < file.first)
                 && members.get(at + 1).is_none_or(|(_, next)| file.last < next.first);

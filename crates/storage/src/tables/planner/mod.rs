@@ -20,14 +20,16 @@
 //! The first rule that finds a job wins.
 //!
 //! 1. Files that have only dead data ids are dropped unread.
-//! 2. Five or more runs of similar size become one. This bounds the runs that a read visits, and
+//! 2. New files with keys that no older run can have go into the base unread. So a received replica
+//!    and rows that are appended in order are written once.
+//! 3. Five or more runs of similar size become one. This bounds the runs that a read visits, and
 //!    writes each row once for every fivefold growth.
-//! 3. A file of an earlier release is read once, to learn its summary.
-//! 4. The [column](columns) with the most garbage for its size goes into the base. How much garbage
+//! 4. A file of an earlier release is read once, to learn its summary.
+//! 5. The [column](columns) with the most garbage for its size goes into the base. How much garbage
 //!    is worth that depends on the [`Urgency`]. A column also goes there when the upper runs have half of
 //!    it, or a quarter while the tables are idle.
-//! 5. On a full disk where no such job fits, tombstones go down one run at a time.
-//! 6. If there are too many runs all the same, the smallest neighbours are merged.
+//! 6. On a full disk where no such job fits, tombstones go down one run at a time.
+//! 7. If there are too many runs all the same, the smallest neighbours are merged.
 
 mod columns;
 mod job;
@@ -37,12 +39,15 @@ mod terabyte;
 pub use job::Job;
 
 use super::Store;
-use super::version::Version;
+use super::file::{File, id_of};
+use super::summary::Part;
+use super::version::{SortedRun, Version};
 use base::KeyRange;
 use columns::Columns;
 use job::Builder;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 /// So many runs of similar size become one.
 const TIER_RUNS: usize = 5;
@@ -168,6 +173,7 @@ pub(super) fn plan(version: &Version, situation: &Situation) -> Option<Job> {
     let builder = Builder::new(version, situation);
     builder
         .drop_dead()
+        .or_else(|| move_to_base(&builder))
         .or_else(|| merge_tier(&builder))
         .or_else(|| builder.survey())
         .or_else(|| merge_into_base(&builder))
@@ -210,7 +216,30 @@ fn usual_runs(tables_bytes: u64, file_bytes_max: u64) -> usize {
     (TIER_RUNS - 1) * tiers + 2 * TIER_RUNS
 }
 
-/// Rule 2. Only the keys that the newer runs cover are compared, so a merge that has begun at one end
+/// Rule 2. Only the newest runs are looked at, since a flush is followed by a look at once.
+fn move_to_base(builder: &Builder) -> Option<Job> {
+    let runs = &builder.version.runs;
+    let base = runs.len().checked_sub(1)?;
+    (0..base.min(TIER_RUNS)).find_map(|at| {
+        let is_fresh = |file: &Arc<File>| {
+            let meets = |run: &Arc<SortedRun>| run.may_have_some(&file.extent());
+            matches!(file.summary.parts[..], [Part { garbage: 0, .. }])
+                && !runs[at + 1..].iter().any(meets)
+        };
+        let same_id = |one: &Arc<File>, next: &Arc<File>| id_of(&one.first) == id_of(&next.last);
+        let mut stretches =
+            runs[at].files.chunk_by(same_id).flat_map(|it| it.split(|it| !is_fresh(it)));
+        stretches.find_map(|files| {
+            let (first, last) = files.first().zip(files.last())?;
+            let range = KeyRange { start: first.first.clone(), end: last.extent().end };
+            // A file of the base that reaches over the range is cut in two.
+            let job = builder.piece(at..=base, &range)?;
+            (job.sunk >= builder.sizes.base_files.at_data_id && job.cost < job.sunk).then_some(job)
+        })
+    })
+}
+
+/// Rule 3. Only the keys that the newer runs cover are compared, so a merge that has begun at one end
 /// goes on with the same runs, although these shrink and the oldest grows.
 fn merge_tier(builder: &Builder) -> Option<Job> {
     let (runs, trifle) = (&builder.version.runs, builder.sizes.trifle);
@@ -242,7 +271,7 @@ fn growth(sizes: impl Iterator<Item = u64>) -> f64 {
     sum as f64 / largest as f64
 }
 
-/// Rule 4.
+/// Rule 5.
 fn merge_into_base(builder: &Builder) -> Option<Job> {
     let (version, situation, sizes) = (builder.version, builder.situation, builder.sizes);
     let base = version.runs.len().checked_sub(1)?;
@@ -285,7 +314,7 @@ fn merge_into_base(builder: &Builder) -> Option<Job> {
     })
 }
 
-/// Rule 5. A step frees little by itself, but each one brings the tombstones nearer to their rows.
+/// Rule 6. A step frees little by itself, but each one brings the tombstones nearer to their rows.
 fn sink_garbage(builder: &Builder) -> Option<Job> {
     let (runs, situation) = (&builder.version.runs, builder.situation);
     let garbage = garbage_bytes(builder.version, situation.dead);
@@ -300,12 +329,12 @@ fn sink_garbage(builder: &Builder) -> Option<Job> {
     files.into_iter().take(ATTEMPTS).find_map(|(at, file)| {
         let range = file.extent();
         let next = (at + 1..runs.len()).find(|next| !runs[*next].overlapping(&range).is_empty())?;
-        // What goes into the base is rule 4's to judge.
+        // What goes into the base is rule 5's to judge.
         builder.piece(at..=next, &range).filter(|_| next + 1 < runs.len())
     })
 }
 
-/// Rule 6.
+/// Rule 7.
 fn merge_smallest(builder: &Builder) -> Option<Job> {
     let (version, situation) = (builder.version, builder.situation);
     let is_crowded = version.runs.len() > usual_runs(version.bytes(), situation.file_bytes_max);
