@@ -3,6 +3,7 @@
 //! | module | what it gives |
 //! | --- | --- |
 //! | [`overwrites`] | overwrites at several sizes, beside Kvrocks |
+//! | [`rows`] | the load and the drop of a SQL table at several sizes, beside MySQL |
 //! | [`space`] | the bytes that a backup, `OPTIMIZE TABLE`, `DROP TABLE` and a cache cost |
 //! | [`long`] | one large store with expiry, a reader, a backup and a restart |
 //! | [`keys`], [`node`], [`watch`] | the load generator, the server, and the measuring |
@@ -14,6 +15,7 @@ mod node;
 mod options;
 mod overwrites;
 mod page;
+mod rows;
 mod space;
 mod watch;
 
@@ -42,6 +44,11 @@ pub fn run(options: &Options) -> io::Result<()> {
             progress.say(&format!("overwrites of {count} keys"));
             let done = overwrites::measure(options, count as u64, round, &mut page);
             page.note_failure(Scenario::Overwrites, done);
+        }
+        for &count in options.rows.iter().filter(|_| options.has(Scenario::Rows)) {
+            progress.say(&format!("a table of {count} rows"));
+            let done = rows::measure(options, count as u64, round, &mut page);
+            page.note_failure(Scenario::Rows, done);
         }
         progress.say("the scenarios that count bytes");
         side_by_side(options, &mut page);

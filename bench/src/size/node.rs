@@ -53,15 +53,21 @@ impl Node {
         })
     }
 
-    /// Creates a database with the empty table `t`, and returns a connection to it.
-    pub fn create_table(&self) -> io::Result<mysql::Conn> {
+    /// Creates a database, and returns a connection to it.
+    pub fn create_database(&self) -> io::Result<mysql::Conn> {
         let root = ["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"];
         resp::ask_patiently(self.address(), &root);
         let mut conn = sql::connect(self.mysql_port);
-        let table = "CREATE TABLE t (id INT PRIMARY KEY, body MEDIUMBLOB)";
-        for statement in ["CREATE DATABASE bench", "USE bench", table] {
+        for statement in ["CREATE DATABASE bench", "USE bench"] {
             sql::execute(&mut conn, statement)?;
         }
+        Ok(conn)
+    }
+
+    /// The same with the empty table `t` in it.
+    pub fn create_table(&self) -> io::Result<mysql::Conn> {
+        let mut conn = self.create_database()?;
+        sql::execute(&mut conn, "CREATE TABLE t (id INT PRIMARY KEY, body MEDIUMBLOB)")?;
         Ok(conn)
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scenario {
     Overwrites,
+    Rows,
     Backup,
     Optimize,
     Drop,
@@ -15,8 +16,15 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    const ALL: [Scenario; 6] =
-        [Self::Overwrites, Self::Backup, Self::Optimize, Self::Drop, Self::Cache, Self::Long];
+    const ALL: [Scenario; 7] = [
+        Self::Overwrites,
+        Self::Rows,
+        Self::Backup,
+        Self::Optimize,
+        Self::Drop,
+        Self::Cache,
+        Self::Long,
+    ];
 
     /// Its name in `--only`.
     pub fn name(self) -> String {
@@ -31,6 +39,8 @@ pub struct Options {
     pub timed: Timed,
     /// The numbers of keys that are overwritten.
     pub keys: Vec<usize>,
+    /// The numbers of rows that are loaded and dropped.
+    pub rows: Vec<usize>,
     /// The data of the scenarios that count bytes, in percent of their usual size.
     pub size: usize,
     /// The data of the long run.
@@ -45,6 +55,7 @@ impl Options {
             // The merges of an idle node begin after 10 s.
             timed: Timed::new("size", 15, 1),
             keys: vec![400_000, 4_000_000],
+            rows: vec![500_000, 5_000_000],
             size: 100,
             megabytes: 20_000,
             only: Scenario::ALL.into_iter().filter(|it| *it != Scenario::Long).collect(),
@@ -54,6 +65,7 @@ impl Options {
             match flag {
                 "--only" => found.only = list(flag, value, scenario)?,
                 "--keys" => found.keys = numbers(flag, value)?,
+                "--rows" => found.rows = numbers(flag, value)?,
                 "--size" => found.size = number(flag, value)?,
                 "--megabytes" => found.megabytes = number(flag, value)?,
                 _ => found.timed.take(flag, value)?,

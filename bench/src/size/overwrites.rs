@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// The counters of written bytes, each with its row.
-const WORK: [(&str, &str); 4] = [
+pub const WORK: [(&str, &str); 4] = [
     ("underpin_log_written_bytes_total", "written by the log, MiB"),
     ("underpin_flush_written_bytes_total", "written by flushes, MiB"),
     ("underpin_compaction_written_bytes_total", "written by merges, MiB"),

@@ -22,6 +22,8 @@ pub struct Goal {
 pub struct Page {
     /// The overwrites, with a column for each server and size.
     pub overwrites: Table,
+    /// The same for the SQL table.
+    pub rows: Table,
     /// The long run.
     pub long: Table,
     goals: Vec<(Goal, f64)>,
@@ -52,14 +54,17 @@ impl Page {
         let mut text = format!(
             "# Tables as the data grows\n\nOne node has default settings and 1 GiB of \
              `storage.memory_bytes`. Values are 1 KiB of random bytes. Kvrocks runs without syncs, \
-             compression or an archive of its log. A server is idle after {} s in which it wrote at \
-             most 256 KiB a second.\n\n",
+             compression or an archive of its log. MySQL 8.4 has a buffer pool of 1 GiB, and writes its \
+             binlog, as Underpin does. A row has 200 bytes and an index on a random number, and an \
+             `INSERT` has 1,000 rows. A server is idle after {} s in which it wrote at most 256 KiB a \
+             second.\n\n",
             options.timed.seconds
         );
         text.extend(self.failures.iter().map(|failure| format!("**{failure}**\n\n")));
         let tables = [
             ("Goals", self.goals_text()),
             ("Overwrites", self.overwrites.text()),
+            ("A SQL table", self.rows.text()),
             ("The long run", self.long.text()),
         ];
         for (title, table) in tables {

@@ -17,7 +17,7 @@ mod shards;
 mod subject;
 pub mod sysbench;
 
-pub use client::{connect, execute};
+pub use client::{connect, execute, expect, insert};
 
 /// Gives Underpin as much cache as the benchmarks give MySQL and Galera.
 pub const CACHE: &str = "\n[storage]\nrow_cache_bytes = \"512 MiB\"\n";
