@@ -9,7 +9,7 @@
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
 //! | `logs` | the creation of logs, appends and reads |
 //! | `reads` | keys, ranges and their shards, watches and the cluster's time |
-//! | `writes` | commits, compare-and-set and counters |
+//! | `writes` | commits, compare-and-set, counters and the emptying of shards |
 
 mod buckets;
 mod logs;
@@ -174,6 +174,15 @@ impl Backend for Link {
 
     fn commit(&self, commit: Commit, timeout: Duration) -> Later<Result<(), Error>> {
         self.later(|link| writes::commit(link, commit, timeout))
+    }
+
+    fn empty_shard(
+        &self,
+        bucket: Bucket,
+        keys: KeyRange,
+        timeout: Duration,
+    ) -> Later<Result<bool, Error>> {
+        self.later(|link| writes::empty_shard(link, bucket, keys, timeout))
     }
 
     fn compare_and_set(

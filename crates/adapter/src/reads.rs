@@ -76,14 +76,10 @@ pub async fn shards(
     let Some(bucket) = find(&link, &bucket, timeout).await? else {
         return Ok(vec![Shard { keys, leader: None, bytes: 0 }]);
     };
-    let ask = Call::Leaderless(Box::new(Ask::ShardsOf(bucket, keys.clone())));
-    let answers = match link.call(ask, timeout).await? {
-        Reply::Kv(Outcome::Answers(answers)) => answers,
-        other => return Err(unexpected(&other)),
-    };
+    let answers = list_shards(&link, bucket, keys.clone(), timeout).await?;
     let mut shards: Vec<Shard> = Vec::with_capacity(answers.len());
     for answer in &answers {
-        let [Answer::Bytes(start), leader, Answer::Integer(bytes)] = answer.items() else {
+        let [Answer::Bytes(start), leader, Answer::Integer(bytes), _] = answer.items() else {
             return Err(unexpected(answer));
         };
         if let Some(previous) = shards.last_mut() {
@@ -94,6 +90,19 @@ pub async fn shards(
         shards.push(Shard { keys, leader, bytes: *bytes as u64 });
     }
     Ok(shards)
+}
+
+/// What [`Ask::ShardsOf`] answers.
+pub async fn list_shards(
+    link: &Link,
+    bucket: kv::Bucket,
+    keys: KeyRange,
+    timeout: Duration,
+) -> Result<Vec<Answer>, Error> {
+    match link.call(Call::Leaderless(Box::new(Ask::ShardsOf(bucket, keys))), timeout).await? {
+        Reply::Kv(Outcome::Answers(answers)) => Ok(answers),
+        other => Err(unexpected(&other)),
+    }
 }
 
 fn page(reply: Reply) -> Result<Page, Error> {

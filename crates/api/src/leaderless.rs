@@ -29,7 +29,8 @@ pub enum Ask {
     /// The way through the index to the shard that has a key.
     Locate(Bucket, Bytes),
     /// The shards of a range of an ordered bucket, as far as this node's map knows them. Answers
-    /// for each, in order, a list of its first key in the range, its leader or nil, and its bytes.
+    /// for each, in order, a list of its first key in the range, its leader or nil, its bytes,
+    /// and its number or nil.
     ShardsOf(Bucket, KeyRange),
     /// How many replicas this node holds of a bucket's keys.
     Held(Bucket),

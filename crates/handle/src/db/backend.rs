@@ -71,6 +71,17 @@ pub trait Backend: Send + Sync + 'static {
     /// Applies all writes if all reads still hold, and answers [`Error::Conflict`] otherwise.
     fn commit(&self, commit: Commit, timeout: Duration) -> Later<Result<(), Error>>;
 
+    /// Deletes all keys of the range's first shard at once, if that shard lies wholly inside the range.
+    /// Returns whether it has done so.
+    fn empty_shard(
+        &self,
+        _bucket: Bucket,
+        _keys: KeyRange,
+        _timeout: Duration,
+    ) -> Later<Result<bool, Error>> {
+        Box::pin(async { Ok(false) })
+    }
+
     /// Writes a key that has the expected version, and returns its new version. `rest` commits
     /// atomically with it, and does not write the same key.
     fn compare_and_set(

@@ -53,7 +53,7 @@ use crate::backoff::Tries;
 use crate::task::{Task, locked};
 use crate::word::Word;
 use crate::world::{Later, Pending, World, until};
-use base::NotDone;
+use base::{KeyRange, NotDone};
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -300,6 +300,39 @@ impl Database {
                     entries.into_iter().map(|(key, _)| (bucket.clone(), key, Write::Delete));
                 self.commit(&Commit { writes: writes.collect(), ..Commit::default() }).await?;
             }
+        })
+    }
+
+    /// One step in deleting a range of any size. Returns the rest, unless no key is left. A shard that
+    /// lies wholly inside the range goes in one step, and its watchers are told to read again. Other
+    /// shards lose `page_keys` keys in a step.
+    pub fn drop_part<'a>(
+        &'a self,
+        bucket: &'a Bucket,
+        keys: KeyRange,
+        page_keys: usize,
+    ) -> Pending<'a, Result<Option<KeyRange>, Error>> {
+        Box::pin(async move {
+            if keys.is_empty() {
+                return Ok(None);
+            }
+            // A page that reached into the next shard would leave that one partly outside the rest.
+            let shards = |time_left| self.backend.shards(bucket.clone(), keys.clone(), time_left);
+            let first = self.read(shards).await?.swap_remove(0).keys;
+            let scan =
+                |time_left| self.backend.scan(bucket.clone(), first.clone(), page_keys, time_left);
+            let page = self.read(scan).await?;
+            let empty =
+                |time_left| self.backend.empty_shard(bucket.clone(), keys.clone(), time_left);
+            if page.next.is_some() && self.write(empty).await? {
+                // The shard may have been split meanwhile, so only a scan can say what is left.
+                return Ok(Some(keys));
+            }
+            let writes =
+                page.entries.into_iter().map(|(key, _)| (bucket.clone(), key, Write::Delete));
+            self.commit(&Commit { writes: writes.collect(), ..Commit::default() }).await?;
+            let rest = page.next.or(first.end).map(|start| KeyRange { start, end: keys.end });
+            Ok(rest.filter(|rest| !rest.is_empty()))
         })
     }
 

@@ -31,6 +31,7 @@ impl View<'_> {
                 Answer::Bytes(start.clone()),
                 leader.map_or(Answer::Nil, |(node, _)| Answer::Integer(node.0 as i64)),
                 Answer::Integer(self.size_of(shard).bytes as i64),
+                if shard == GAP { Answer::Nil } else { Answer::Integer(shard.0 as i64) },
             ])
         };
         [(&range.start, first)].into_iter().chain(others).map(describe).collect()

@@ -11,12 +11,14 @@
 //! | `receipts` | records in the log that tell a node the outcome of a write that it forwarded |
 //! | `descriptor`, `segment_files` | where a replica's rows and batches are stored |
 //! | `client_cache`, `tree_action` | what applied commands mean for this node's connections |
+//! | `key_counts` | what `DBSIZE` has counted before |
 //! | `traces`, `work` | request traces and counters |
 
 pub mod client_cache;
 pub mod descriptor;
 pub mod effect;
 pub mod heartbeats;
+pub mod key_counts;
 pub mod log_batches;
 pub mod options;
 mod origin;
@@ -143,6 +145,7 @@ pub(crate) struct Core {
     pub engine: Engine,
     pub collections: CollectionCache,
     pub ids: DataIds,
+    pub key_counts: key_counts::KeyCounts,
     pub files: Files,
     pub effects: Vec<Effect>,
     /// What goes to other nodes for clients.
@@ -218,6 +221,7 @@ impl Core {
             engine: Engine::new(options.engine.clone(), boot.generation),
             collections: CollectionCache::new(options.engine.cache_bytes / 4),
             ids,
+            key_counts: Default::default(),
             files: Files::default(),
             effects: Vec::new(),
             outbox: Outbox::default(),

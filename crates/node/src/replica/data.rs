@@ -188,6 +188,9 @@ impl Data {
                 }
             };
             if let Some(data) = data {
+                if row::is_key(&key) {
+                    core.key_counts.note(data, &key.key);
+                }
                 write_engine_key(data, &key.key, &mut core.engine_key);
                 core.engine.put(&core.engine_key, row);
             }

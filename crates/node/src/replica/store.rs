@@ -9,6 +9,7 @@ use super::rotation::Rotation;
 use super::scan::{Found, Postponed, Scans, Wanted};
 use super::segments::{self, Scrubber, Transfers};
 use super::snapshot::{self, ChunkMessage};
+use super::sweeper::SearchKind;
 use super::{Pacing, Replica, Replicas};
 use crate::core::effect::{Effect, FetchId, Fetched};
 use crate::core::peer::{BlockMessage, Message};
@@ -191,8 +192,17 @@ impl Store {
                 }
             }
             Found::Expired(scan, has_expired) => self.resume_scan(core, *scan, has_expired),
-            Found::Sweep { shard, kind, found } => {
+            Found::Sweep { shard, kind, found, is_fetched } => {
                 let Some(replica) = self.replicas.get_quietly(&shard) else { return false };
+                let rows = || replica.data.machine.reads(&Command::Sweep { index: found.clone() });
+                if !is_fetched
+                    && !matches!(kind, SearchKind::Ahead(_))
+                    && let Err(missing) = replica.data.resolve(core, rows())
+                {
+                    let then = Found::Sweep { shard, kind, found, is_fetched: true };
+                    self.scans.prefetch(core, missing, then);
+                    return false;
+                }
                 let commands = replica.data.sweeper.found(&replica.data.machine, kind, found);
                 if replica.leads() && (!commands.is_empty() || replica.data.sweeper.is_eager()) {
                     let replica = self.replicas.get_mut(&shard).expect("just seen");

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! old has a..z, new was made for m..z and has nothing
-//!   Look       what lies from m on, about 256 rows or 256 KiB: it ends before p
+//!   Look       what lies from m on, up to 2,048 rows or 2 MiB: it ends before p
 //!   HoldRange  old: nobody writes m..p
 //!   Read       the rows as they are now
 //!   HoldRange  new, if there are large values: nobody else brings pages for m..p
@@ -39,10 +39,13 @@ use state::{RowKey, meta};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// About so many bytes go at a time: few enough that nobody waits long to write them.
-const BATCH_BYTES: u64 = 256 << 10;
+/// About so many bytes go at a time at most: few enough that nobody waits long to write them.
+const BATCH_BYTES: u64 = 2 << 20;
 /// A batch also has at most about so many rows, since other writes wait while it is applied.
-const BATCH_ROWS: usize = 256;
+const BATCH_ROWS: usize = 2_048;
+/// The first batch is halved so many times, and none more often than the second number.
+const FIRST_HALVINGS: u32 = 3;
+const HALVINGS_MAX: u32 = 11;
 /// So many bytes of the pages of large values go at a time.
 const FILL_BYTES: u64 = 1 << 20;
 /// A batch that did not go is tried again after so long, from the first step.
@@ -55,9 +58,9 @@ const STEP: Duration = Duration::from_secs(8);
 pub(crate) struct Splits {
     /// By the new shard.
     moves: BTreeMap<ShardId, KeyBatch>,
-    /// How often a batch could not be locked because one of its keys was. Smaller batches are tried
-    /// then.
-    tight: BTreeMap<ShardId, u32>,
+    /// How often the next batch is halved. A batch that has gone makes the next one larger, and one
+    /// that has met a locked key makes it smaller.
+    halvings: BTreeMap<ShardId, u32>,
     /// The bytes of the rows that were read for a move.
     pub copied_bytes: u64,
     /// The mean size of the rows that were last looked at.
@@ -105,7 +108,7 @@ impl Splits {
         let mine: BTreeMap<ShardId, ShardId> =
             splits.chain(merges).filter(|(_, from)| cx.store.leads(*from)).collect();
         self.moves.retain(|to, batch| mine.get(to) == Some(&batch.from));
-        self.tight.retain(|to, _| mine.contains_key(to));
+        self.halvings.retain(|to, _| mine.contains_key(to));
         self.row_bytes.retain(|to, _| mine.contains_key(to));
         for (to, from) in mine {
             let rests = self.moves.get(&to).map(|it| it.rest_until);
@@ -163,9 +166,9 @@ impl Splits {
             self.shrunk.push(from); // It has less now, and may still have too much.
             return self.send(cx, to, META, Call::Members(Box::new(command)), SplitStep::End);
         }
-        let tight = self.tight.get(&to).copied().unwrap_or_default();
+        let halvings = *self.halvings.entry(to).or_insert(FIRST_HALVINGS);
         let row_bytes = self.row_bytes.get(&to).copied().unwrap_or(BATCH_BYTES);
-        let bytes = BATCH_BYTES.min(row_bytes * BATCH_ROWS as u64) >> tight.min(8);
+        let bytes = BATCH_BYTES.min(row_bytes * BATCH_ROWS as u64) >> halvings;
         let call = read_rows(bucket, row::places(bucket, &range), bytes);
         self.send(cx, to, from, call, SplitStep::Look);
     }
@@ -195,7 +198,7 @@ impl Splits {
             }
             (SplitStep::Commit, Err(Failure::Unknown)) => return self.pause(cx, to),
             (SplitStep::Lock, _) => {
-                *self.tight.entry(to).or_default() += 1;
+                self.halvings.entry(to).and_modify(|it| *it = HALVINGS_MAX.min(*it + 1));
                 return self.abort_batch(cx, to);
             }
             _ => return self.abort_batch(cx, to),
@@ -207,7 +210,8 @@ impl Splits {
         }
         match phase {
             SplitStep::Look => {
-                let next = found.get(BATCH_ROWS).map(|it| it.key.clone()).or(next);
+                let halvings = self.halvings.get(&to).map_or(0, |it| FIRST_HALVINGS.min(*it));
+                let next = found.get(BATCH_ROWS >> halvings).map(|it| it.key.clone()).or(next);
                 self.row_bytes.insert(to, bytes.div_ceil(found.len().max(1)) as u64);
                 if let Some(next) = next.and_then(|place| row::key_of_place(&place).ok()) {
                     batch.end_before(&next.1);
@@ -252,9 +256,7 @@ impl Splits {
                 self.send_step(cx, to, from, step, SplitStep::Commit);
             }
             SplitStep::Commit => {
-                if let Some(tight) = self.tight.get_mut(&to) {
-                    *tight = tight.saturating_sub(1);
-                }
+                self.halvings.entry(to).and_modify(|it| *it = it.saturating_sub(1));
                 cx.finish_commit(name, from, [to].into());
                 self.move_next(cx, to, from);
             }

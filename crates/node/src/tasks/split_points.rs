@@ -2,10 +2,10 @@
 //!
 //! A shard is split in the middle of its bytes when it is larger than its bucket allows. A shard of an
 //! ordered bucket is also split when it gets many requests for different keys, in the middle of those.
-//! If keys are appended to it quickly, it is split [ahead of them](state::kv::Growth) once it is half full.
+//! If keys are appended to it, it is split [near their end](state::kv::Growth) before it is full.
 //!
-//! Measuring a shard reads all of it. While writes go on, that is done seldom unless they can have
-//! brought the shard near its limit.
+//! A large shard's size comes from the metadata of the tables' files. Measuring a shard reads all of
+//! it, so a large one is measured only if it may have to be split.
 
 use super::context::SHORT;
 use super::{Context, Purpose};
@@ -29,7 +29,7 @@ const BUSY: u64 = 5_000;
 pub(crate) const QUIET: u64 = BUSY / 20;
 /// Requests are counted over so long.
 const BUSY_FOR: Duration = Duration::from_secs(5);
-/// Shards with less need not be measured again and again.
+/// Shards with less are quickly measured, and much of what they have is not in the tables yet.
 const MEASURED: u64 = 4 << 20;
 /// While writes go on, the size that is reported can be so old.
 const STALE_FOR: Duration = Duration::from_secs(60);
@@ -47,6 +47,9 @@ pub(crate) struct SplitPoints {
     /// How much had been written to each shard when it was last measured, and when that was.
     measured: BTreeMap<ShardId, (u64, Mono)>,
     bytes: BTreeMap<ShardId, u64>,
+    /// For each large shard: its size in the tables, and the least that this has been since the shard
+    /// was last measured.
+    stored: BTreeMap<ShardId, (u64, u64)>,
     /// How much had been written to each at the last round.
     written: BTreeMap<ShardId, u64>,
     /// For each shard: a time, its count of requests then, and its request rate before that.
@@ -70,6 +73,7 @@ impl SplitPoints {
     pub fn forget_dropped(&mut self, replicas: &Replicas) {
         self.measured.retain(|id, _| replicas.contains_key(id));
         self.bytes.retain(|id, _| replicas.contains_key(id));
+        self.stored.retain(|id, _| replicas.contains_key(id));
         self.written.retain(|id, _| replicas.contains_key(id));
         self.unconfirmed.retain(|id, _| replicas.contains_key(id));
         self.asked.retain(|id, _| replicas.contains_key(id));
@@ -113,14 +117,24 @@ impl SplitPoints {
             }
             let split_bytes =
                 cx.cluster.map.sharded.get(&span.bucket).map_or(0, |it| it.split_bytes);
-            let has = self.bytes.get(id).copied().unwrap_or_default();
-            let more = has.max(MEASURED).min(split_bytes) / 4;
-            if !shard.data.descriptor.spaces.contains_key(&row::space(Bucket(span.bucket))) {
+            let Some(data) = shard.data.descriptor.spaces.get(&row::space(Bucket(span.bucket)))
+            else {
                 // There is nothing to measure, but its requests are reported all the same.
                 self.bytes.insert(*id, 0);
                 self.measured.remove(id);
                 continue;
+            };
+            if let Some((stored, least)) =
+                self.follow_tables(*id, cx.core.tables.live_bytes.get(data))
+            {
+                let most = stored + shard.applier.applied_bytes as u64;
+                let has_grown = most > split_bytes / 2 && stored > least + split_bytes / 8;
+                if most <= split_bytes && !has_grown {
+                    continue;
+                }
             }
+            let has = self.bytes.get(id).copied().unwrap_or_default();
+            let more = has.max(MEASURED).min(split_bytes) / 4;
             let is_calm =
                 self.written.insert(*id, shard.applier.written) == Some(shard.applier.written);
             let much_more = (split_bytes.saturating_sub(has) / 3).max(split_bytes / 4);
@@ -142,6 +156,7 @@ impl SplitPoints {
                 && !self.measuring.contains_key(id)
             {
                 self.measured.insert(*id, (shard.applier.written, now));
+                self.stored.entry(*id).and_modify(|(stored, least)| *least = *stored);
                 grown.push((*id, Bucket(span.bucket)));
             }
         }
@@ -152,6 +167,20 @@ impl SplitPoints {
         for (shard, at) in splits {
             self.split(cx, shard, at);
         }
+    }
+
+    /// Takes a shard's size in the tables. Returns its entry of `stored` if it is large.
+    fn follow_tables(&mut self, id: ShardId, stored: Option<&u64>) -> Option<(u64, u64)> {
+        let before = self.stored.remove(&id);
+        let Some(&stored) = stored.filter(|stored| **stored >= MEASURED) else {
+            before.into_iter().for_each(|_| self.remeasure(id));
+            return None;
+        };
+        if before.is_none_or(|(before, _)| before != stored) {
+            self.bytes.insert(id, stored);
+        }
+        let least = before.map_or(stored, |(_, least)| least.min(stored));
+        Some(*self.stored.entry(id).or_insert((stored, least)))
     }
 
     fn abandon_those_led_elsewhere(&mut self, cx: &mut Context) {

@@ -11,6 +11,7 @@ mod collections;
 mod computed;
 mod costs;
 mod cut_off;
+mod drops;
 mod failover;
 mod full_replicas;
 mod groups;

@@ -63,6 +63,8 @@ pub struct Cluster {
     pub ranges: usize,
     /// How much longer the tables take to answer a question for a range.
     pub range_delay: u64,
+    /// The same for each key of a question for keys.
+    pub key_delay: u64,
     /// A node whose wall clock is behind by so much.
     pub behind: Option<(NodeId, u64)>,
     /// Nodes whose tables do not tell rows now, and what they were asked.
@@ -100,6 +102,7 @@ impl Cluster {
             late: None,
             ranges: 0,
             range_delay: 0,
+            key_delay: 0,
             behind: None,
             silent: BTreeMap::new(),
         };
@@ -259,11 +262,14 @@ impl Cluster {
                 self.silent.get_mut(&id).expect("just seen").push((fetch, asked));
             }
             Effect::Fetch(fetch, asked) => {
-                let is_range = matches!(asked, Fetch::Range { .. });
-                self.ranges += usize::from(is_range);
+                self.ranges += usize::from(matches!(asked, Fetch::Range { .. }));
+                let delay = match &asked {
+                    Fetch::Range { .. } => self.range_delay,
+                    Fetch::Keys { keys, .. } => self.key_delay * keys.len() as u64,
+                    Fetch::Walk(_) => 0,
+                };
                 let fetched = self.fetch(id, asked);
-                let at = if is_range { soon + self.range_delay } else { soon };
-                self.send(at, id, Input::Fetched(fetch, fetched));
+                self.send(soon + delay, id, Input::Fetched(fetch, fetched));
             }
             Effect::Flush(job) => match self.slow.get_mut(&id) {
                 Some(waiting) => waiting.push(job),

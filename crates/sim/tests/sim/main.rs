@@ -1,6 +1,7 @@
 //! Simulated clusters, and the simulator's own parts.
 
 mod database;
+mod drops;
 mod faults;
 mod ids;
 mod layer;

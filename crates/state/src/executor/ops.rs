@@ -9,6 +9,7 @@ use super::{Executor, collection};
 use crate::keyspace::limits::{APPLY_BYTES_MAX, LCS_CELLS_MAX, READ_BYTES_MAX, fits};
 use crate::keyspace::number::{add_decimal, parse_integer};
 use crate::keyspace::row::{self, Kind, LargeValue, Row};
+use crate::keyspace::sharded::is_bulk_delete;
 use crate::keyspace::undeclared::behind_marker;
 use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, lock,
@@ -414,6 +415,10 @@ impl Executor<'_> {
     }
 
     fn delete_many(&mut self, bucket: Bucket, keys: &[Key]) -> Result<Answer, Refusal> {
+        if is_bulk_delete(bucket, keys) {
+            keys.iter().for_each(|key| self.erase(bucket, key));
+            return Ok(integer(keys.len()));
+        }
         let mut gone = 0;
         for key in keys {
             if self.find(bucket, key).is_some() {

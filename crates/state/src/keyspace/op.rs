@@ -168,7 +168,8 @@ pub enum Op {
         /// What to answer.
         want: LcsWant,
     },
-    /// Deletes keys. [Integer: how many existed]
+    /// Deletes keys. [Integer: how many existed, unless it is a
+    /// [bulk delete](super::sharded::is_bulk_delete)]
     Delete(Vec<Key>),
     /// How many of the keys exist, a key given twice counting twice. [Integer]
     Exists(Vec<Key>),

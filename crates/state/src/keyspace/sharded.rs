@@ -26,6 +26,12 @@ pub fn is_system(bucket: Bucket) -> bool {
     bucket.kind() == BucketKind::System
 }
 
+/// Whether these keys are deleted without being read, and are all counted as if they existed. Services
+/// collect their garbage that way, and need no count. Their values have no pages that must go too.
+pub fn is_bulk_delete(bucket: Bucket, keys: &[Bytes]) -> bool {
+    keys.len() > 1 && is_system(bucket)
+}
+
 /// Calls `with` with a key's position among all of its bucket: positions are compared as bytes.
 pub fn at_position<T>(bucket: Bucket, key: &[u8], with: impl FnOnce(&[u8]) -> T) -> T {
     match is_ordered(bucket) {

@@ -88,9 +88,9 @@ fn executor_for<'a>(
     changes: &'a mut Changes,
 ) -> Executor<'a> {
     let is_independent = match &batch.ops[..] {
-        [(_, Op::Delete(keys))] => keys.len() < 2,
+        [(bucket, op @ Op::Delete(keys))] => keys.len() < 2 || op.blind(*bucket),
         // Such as a pipeline's run of `SET`s. A notification looks at the row that is replaced.
-        ops => ops.len() < 2 || !rows.events().any() && ops.iter().all(|(_, op)| op.blind()),
+        ops => ops.len() < 2 || !rows.events().any() && ops.iter().all(|(of, op)| op.blind(*of)),
     };
     let mode = match () {
         () if batch.computed() => Mode::Computed,

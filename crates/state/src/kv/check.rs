@@ -3,7 +3,7 @@
 use super::pack;
 use crate::changes::RowKey;
 use crate::keyspace::limits::{ARGS_OF_COST, COST_MAX, fits};
-use crate::keyspace::sharded::is_sharded;
+use crate::keyspace::sharded::{is_bulk_delete, is_sharded};
 use crate::keyspace::{Batch, Bucket, Expiry, Op, When, row};
 use crate::{redis, users};
 use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
@@ -97,7 +97,7 @@ pub fn reads(batch: &Batch) -> Vec<RowKey> {
         rows.push(row::place(condition.bucket, &condition.key));
     }
     for (bucket, op) in &batch.ops {
-        if op.blind() {
+        if op.blind(*bucket) {
             continue;
         }
         match op {
@@ -129,12 +129,13 @@ pub fn keys(batch: &Batch) -> impl Iterator<Item = (Bucket, &Key)> {
 
 impl Op {
     /// Whether neither the answer nor the changes depend on any row.
-    pub(super) fn blind(&self) -> bool {
+    pub(super) fn blind(&self, bucket: Bucket) -> bool {
         match self {
             Op::Set { expiry, when, old, .. } => {
                 *when == When::Always && *expiry != Expiry::Keep && !old
             }
             Op::SetMany { absent, .. } => !absent,
+            Op::Delete(keys) => is_bulk_delete(bucket, keys),
             Op::Flush | Op::FlushAll | Op::Say(_) => true,
             _ => false,
         }

@@ -12,6 +12,8 @@ const SHARE: u64 = 8;
 const SAMPLES_MIN: usize = 12;
 /// Appends that take longer than this to fill their shard are no match for a split.
 const FILL_MS_MAX: u64 = 300_000;
+/// The keys behind the appends get a shard of their own if they fill one in so many of its bytes.
+const BEHIND_SHARE: u64 = 16;
 /// Keys are extrapolated as numbers of so many bytes.
 const DIGITS: usize = 12;
 /// So many of those bytes lie before the first one that differs, and take the carry.
@@ -33,6 +35,8 @@ pub struct Growth {
     to: Sample,
     /// The next sample, which is older.
     next: Option<Key>,
+    /// The size of the shard.
+    bytes: u64,
 }
 
 impl Growth {
@@ -48,23 +52,30 @@ impl Growth {
                 && now.0.saturating_sub(to.written.0) < to.written.0 - from.written.0
             {
                 let next = runs.peek().map(|run| run[0].key.clone());
-                found.push(Growth { from: from.clone(), to: to.clone(), next });
+                found.push(Growth { from: from.clone(), to: to.clone(), next, bytes });
             }
         }
         found.into_iter().max_by_key(|growth| growth.to.written)
     }
 
-    /// Where to split so that the shard ends up with less than `split_bytes`. There is no such key
-    /// if the appends are slow, or will soon leave the shard at its `end` or meet other keys.
+    /// Where to split so that hardly any appended key is moved. Fast appends get a boundary ahead of
+    /// them, and slow ones get it at their end once the shard is nearly full. There is no such key if
+    /// they will soon leave the shard at its `end` or meet other keys.
     pub fn split_point(&self, split_bytes: u64, end: Option<&Key>) -> Option<Key> {
-        let Growth { from, to, next } = self;
+        let Growth { from, to, next, bytes } = self;
         // The writer needs some room even in a full shard, since a split takes time to begin.
         let room = (split_bytes / 8 * 7).saturating_sub(to.before).max(split_bytes / 4);
         let took_ms = to.written.millis() - from.written.millis();
         let fill_ms = u128::from(took_ms) * u128::from(room) / u128::from(to.before - from.before);
         let far = self.key_after(room.saturating_mul(2))?;
         let is_free = next.iter().chain(end).all(|limit| far < *limit);
-        self.key_after(room).filter(|_| is_free && fill_ms <= u128::from(FILL_MS_MAX))
+        let point = match fill_ms <= u128::from(FILL_MS_MAX) {
+            true => self.key_after(room),
+            false => (*bytes > split_bytes / 4 * 3).then(|| to.key.clone()),
+        };
+        // The keys behind the appends would move again with each split, so they leave first.
+        let behind = next.clone().filter(|_| bytes - to.before > split_bytes / BEHIND_SHARE);
+        point.filter(|_| is_free).map(|point| behind.unwrap_or(point))
     }
 
     /// The key that the appends will have reached after so many more bytes.
@@ -117,6 +128,17 @@ mod tests {
         let point = split_point(&appended(10), 0, None).unwrap();
         assert!(key(1_390) < point && point <= key(1_400), "{point:?}");
         assert_eq!(split_point(&appended(10), 0, Some(point)), None, "it has that boundary");
+    }
+
+    #[test]
+    fn slow_appends_are_cut_at_their_end_and_other_keys_behind_them_leave_first() {
+        let samples = appended(10_000);
+        let point = |bytes, limit, end: Option<Key>| {
+            Growth::find(&samples, bytes, samples[99].written)?.split_point(limit, end.as_ref())
+        };
+        assert_eq!(point(1_020_000, 1_200_000, None), Some(key(1_000)));
+        assert_eq!(point(1_020_000, 1_200_000, Some(key(1_001))), None, "it was cut there");
+        assert_eq!(point(1_300_000, LIMIT, None), Some("z".into()));
     }
 
     #[test]

@@ -78,6 +78,12 @@ pub(crate) fn apply(stamp: Stamp, step: &Step, rows: &dyn Rows, changes: &mut Ch
         Step::Ask { name } => {
             vote = rows.get(&place(TAG_COMMIT, *name)).map_or(Vote::No, |_| Vote::Yes);
         }
+        Step::Empty { bucket, range, .. } => match Bounds::read(rows) {
+            Some(bounds) if bounds.lie_within(range) => {
+                changes.push(Change::Reset(row::space(*bucket)));
+            }
+            _ => vote = Vote::No,
+        },
         Step::Forget { name } => {
             let at = place(TAG_COMMIT, *name);
             if rows.get(&at).is_some() {

@@ -70,6 +70,11 @@ impl Bounds {
         self.around(&range.start).is_some_and(|around| around.and(range) == *range)
     }
 
+    /// Whether nothing is there outside a range.
+    pub fn lie_within(&self, range: &KeyRange) -> bool {
+        self.0.iter().all(|own| own.and(range) == *own)
+    }
+
     /// Whether something of a range is there.
     pub fn meet(&self, range: &KeyRange) -> bool {
         self.0.iter().any(|own| !own.and(range).is_empty())

@@ -104,6 +104,16 @@ pub enum Step {
         /// The transaction.
         name: TransactionId,
     },
+    /// Deletes all keys of a shard that lies wholly inside a range, and votes no otherwise. It is a
+    /// transaction by itself, which waits until nothing is locked or moving. It is of version 0.4.
+    Empty {
+        /// The transaction.
+        name: TransactionId,
+        /// The shard's bucket.
+        bucket: Bucket,
+        /// The keys that may go.
+        range: KeyRange,
+    },
     /// Releases the locks of a transaction that has not prepared.
     Release {
         /// The transaction.
@@ -125,6 +135,7 @@ impl Step {
             | Step::Resolve { name, .. }
             | Step::Ask { name }
             | Step::Forget { name }
+            | Step::Empty { name, .. }
             | Step::Release { name } => *name,
         }
     }
@@ -193,8 +204,8 @@ impl Step {
                 out.bool(*exclusive);
                 encode_keys(rows, out);
             }
-            Step::LockRange { bucket, range, .. } => {
-                head(8, out);
+            Step::LockRange { bucket, range, .. } | Step::Empty { bucket, range, .. } => {
+                head(if self.locks() { 8 } else { 12 }, out);
                 out.u16(bucket.0);
                 encode_range(range, out);
             }
@@ -261,6 +272,7 @@ impl Step {
                 bucket: Bucket(reader.u16()?),
                 range: decode_range(reader)?,
             },
+            12 => Step::Empty { name, bucket: Bucket(reader.u16()?), range: decode_range(reader)? },
             10 => Step::Guard {
                 name,
                 since: reader.u64()?,

@@ -110,16 +110,17 @@ async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
     for (key, range) in
         db.range(&BUCKET, &layout::numbered_range(DESTROYED, 0, horizon + 1)).await?
     {
-        let mut rest = KeyRange::decode(range)?;
+        let range = KeyRange::decode(range)?;
         // The applier would bring deleted keys back.
-        if manager.state().redo.applied().least_in(&rest) < layout::number_in(&key, 0)? {
+        if manager.state().redo.applied().least_in(&range) < layout::number_in(&key, 0)? {
             is_complete = false;
             continue;
         }
-        while let Some(last) = delete_page(db, layout::stored_range(&rest)).await? {
-            rest.start = last.slice(1..);
+        let mut keys = layout::data_range(&range);
+        while let Some(rest) = db.drop_part(&BUCKET, keys, manager.options.step_rows).await? {
+            keys = rest;
             if db.now() > until {
-                db.set(&BUCKET, key, rest.encode()).await?;
+                db.set(&BUCKET, key, layout::plain_range(&keys).encode()).await?;
                 return Ok(false);
             }
         }
@@ -232,18 +233,12 @@ async fn delete_abandoned_chunks(manager: &Manager) -> Result<()> {
         let holder = HolderId { client, number };
         manager.confirm().await?;
         if !manager.state().holders.exists(holder) {
-            let chunks = Range::prefix(layout::numbered(STAGED, &[client, number]));
-            while delete_page(db, chunks.clone()).await?.is_some() {}
+            let mut chunks = KeyRange::of_prefix(&layout::numbered(STAGED, &[client, number]));
+            while let Some(rest) = db.drop_part(&BUCKET, chunks, KEYS_IN_WRITE).await? {
+                chunks = rest;
+            }
         }
         rest = rest.after(layout::staged_key(holder, u64::MAX));
     }
     Ok(())
-}
-
-/// Deletes the first keys of a range, and returns the last of them.
-async fn delete_page(db: &Database, range: Range) -> Result<Option<Bytes>> {
-    let page = db.range(&BUCKET, &range.limit(KEYS_IN_WRITE)).await?;
-    let mut keys: Vec<Bytes> = page.into_iter().map(|(key, _)| key).collect();
-    delete_keys(db, &keys).await?;
-    Ok(keys.pop())
 }

@@ -71,7 +71,6 @@ impl Participant {
     /// connection.
     pub fn must_wait_for_lock(&self, me: NodeId, next: &Proposal) -> bool {
         let locks = &self.locks;
-        let whole = |bucket| RowKey { space: row::space(bucket), key: Bytes::new() };
         match &next.command {
             Command::TwoPhase(_) => false,
             command if locks.are_writes_paused() => !matches!(command, Command::Stamp),
@@ -109,7 +108,9 @@ impl Participant {
         let locks = &mut self.locks;
         if locks.are_writes_paused() {
             match step {
-                Step::Lock { .. } | Step::Guard { .. } => return Admission::Wait,
+                Step::Lock { .. } | Step::Guard { .. } | Step::Empty { .. } => {
+                    return Admission::Wait;
+                }
                 // It may have prepared elsewhere, and the snapshot waits for that to be settled.
                 Step::LockRange { .. } | Step::Prepare { .. } | Step::Commit { .. } => {
                     return Admission::GiveWay;
@@ -145,7 +146,13 @@ impl Participant {
                     && locks.has_exclusive(*name, changes.iter().filter_map(changed_key))
                     && changes.iter().all(|change| is_past(change, stamp))
             }
-            Step::Resolve { .. } | Step::Ask { .. } | Step::Forget { .. } => true,
+            // Keys that are on their way from here would outlive it, and are locked.
+            Step::Empty { bucket, .. } if locks.blocks_write(&whole(*bucket)) => {
+                return Admission::Wait;
+            }
+            Step::Empty { .. } | Step::Resolve { .. } | Step::Ask { .. } | Step::Forget { .. } => {
+                true
+            }
             Step::Release { name } => {
                 locks.release_unprepared(*name);
                 locks.drop_range(*name);
@@ -215,6 +222,11 @@ impl Participant {
             core.reply(waits.origin, Ok(refused()));
         }
     }
+}
+
+/// Stands for all keys of a bucket.
+fn whole(bucket: Bucket) -> RowKey {
+    RowKey { space: row::space(bucket), key: Bytes::new() }
 }
 
 /// Versions grow: a row must not tell a time that this shard has yet to come to.

@@ -15,6 +15,7 @@
 //! are forgotten once nobody waits for them any more. A running count, scan or range read ends at
 //! its deadline. Reads of named keys and pages of copies are bounded, and run to their end.
 
+mod prefetch;
 mod range;
 mod readers;
 mod value;
@@ -24,6 +25,7 @@ use super::eviction::Slice;
 use super::sweeper::{Search, SearchKind};
 use crate::core::descriptor::{Descriptor, engine_key};
 use crate::core::effect::Fetch;
+use crate::core::key_counts::Count;
 use crate::core::range_read::Walked;
 use crate::core::{Core, FetchPurpose, Origin};
 use api::Reply;
@@ -31,13 +33,14 @@ use api::watch::{Seen, Version};
 use base::codec::DecodeError;
 use base::key::prefix_end;
 use base::{Bytes, Index, KeyRange, Mono, ReplicaId, ShardId, Stamp};
+use prefetch::Prefetch;
 use range::Ranging;
 use state::hash::StateHash;
 use state::keyspace::cursor::Cursor;
 use state::keyspace::listing::Listing;
 use state::keyspace::row;
 use state::kv::scan::{SnapshotStep, Walk, WalkReply, WalkRequest};
-use state::kv::{Batch, Outcome, Pieces, Progress, Walker, read_piece};
+use state::kv::{Batch, Bucket, Outcome, Pieces, Progress, Walker, read_piece};
 use state::{Loader, Machine, RowKey, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use storage::engine::{Limit, Lookup, Passed, ViewId};
@@ -115,6 +118,7 @@ enum Purpose {
         name: u64,
         shard: ShardId,
     },
+    Count(Origin, Box<Count>),
     Range(Box<Ranging>),
     Read(Box<Reading>),
     Value(Box<Value>),
@@ -133,6 +137,7 @@ enum Purpose {
         rows_max: usize,
         found: Vec<Bytes>,
     },
+    Prefetch(Box<Prefetch>),
     Snapshot {
         shard: ShardId,
         to: ReplicaId,
@@ -179,8 +184,8 @@ pub(crate) enum Found {
     List(ShardId, Box<Listing>),
     /// A postponed scan, and whether a key has expired since the last applied entry.
     Expired(Box<Postponed>, bool),
-    /// The keys that a sweeper has searched for.
-    Sweep { shard: ShardId, kind: SearchKind, found: Vec<Bytes> },
+    /// The keys that a sweeper has searched for, and whether the rows that they name were fetched.
+    Sweep { shard: ShardId, kind: SearchKind, found: Vec<Bytes>, is_fetched: bool },
     /// The rows that the hand of a cache has passed.
     CacheSlice(ShardId, Box<Slice>),
     /// Rows of a snapshot; the scan pauses until [`Scans::resume`]. The last has `last` set.
@@ -235,6 +240,9 @@ impl Scans {
             Wanted::Walk(request @ WalkRequest { walk: Walk::Copy { view, .. }, .. }) => {
                 self.copy(core, descriptor, origin, request, view);
             }
+            Wanted::Walk(WalkRequest { bucket, walk: Walk::Count }) => {
+                self.count(core, descriptor, client, bucket);
+            }
             Wanted::Walk(request) => {
                 let count = range_count(&request.walk);
                 self.walk(core, descriptor, client, Walker::new(request, applied), count);
@@ -268,6 +276,26 @@ impl Scans {
             None => Purpose::Walk { origin, walker },
         };
         let id = self.start(core.engine.open_view(), left, purpose);
+        self.scans.get_mut(&id).expect("just started").deadline = Some(deadline);
+    }
+
+    fn count(
+        &mut self,
+        core: &mut Core,
+        descriptor: &Descriptor,
+        (origin, deadline): (Origin, Mono),
+        bucket: Bucket,
+    ) {
+        let (space, now_ms) = (row::space(bucket), descriptor.applied.stamp.millis());
+        let Some(&data) = descriptor.spaces.get(&space) else {
+            return core.reply(origin, Ok(Reply::Walk(WalkReply::Count(0))));
+        };
+        core.key_counts.forget(core.ids.dead());
+        let all = row::places(bucket, &KeyRange::all());
+        let (count, ranges) = core.key_counts.begin(data, &all, now_ms);
+        let left = ranges.into_iter().map(|range| (space, data, range)).collect();
+        self.walks += 1;
+        let id = self.start(core.engine.open_view(), left, Purpose::Count(origin, Box::new(count)));
         self.scans.get_mut(&id).expect("just started").deadline = Some(deadline);
     }
 
@@ -425,6 +453,12 @@ impl Scans {
         self.start(core.engine.open_view(), placed(descriptor, spans), purpose);
     }
 
+    /// Fetches the rows with these keys of the engine, and then tells the node `then`.
+    pub fn prefetch(&mut self, core: &mut Core, keys: Vec<Bytes>, then: Found) {
+        let purpose = Purpose::Prefetch(Box::new(Prefetch::new(keys, then)));
+        self.start(core.engine.open_view(), Vec::new(), purpose);
+    }
+
     /// Reads the next slice of a cache, which begins where `rows` do.
     pub fn slice_cache(
         &mut self,
@@ -502,6 +536,7 @@ impl Scans {
                 reading.rows.extend(asked.zip(rows));
             }
             Some(Purpose::Value(value)) => value.learn(rows),
+            Some(Purpose::Prefetch(prefetch)) => prefetch.learn(core, rows),
             _ => {}
         }
         self.sliced(core, id, RangeSlice::default());
@@ -536,13 +571,14 @@ impl Scans {
                         scan.purpose,
                         Purpose::Walk { .. }
                             | Purpose::Page { .. }
+                            | Purpose::Count(..)
                             | Purpose::Range(_)
                             | Purpose::Read(_)
                             | Purpose::Value(_)
                     );
                     self.walks -= usize::from(of_client);
                     self.postponed -= usize::from(matches!(scan.purpose, Purpose::Expired(..)));
-                    scan.purpose.finish(id, out);
+                    scan.purpose.finish(core, id, out);
                 }
             }
         }
@@ -593,6 +629,7 @@ impl Scan {
             Purpose::Range(ranging) => Some(ranging.go_on(core, id, self.view, out)),
             Purpose::Read(reading) => Some(reading.go_on(core, id, self.view, &self.left, out)),
             Purpose::Value(value) => Some(value.go_on(core, id, self.view, &self.left, out)),
+            Purpose::Prefetch(prefetch) => Some(prefetch.go_on(core, id)),
             _ => None,
         };
         if let Some((visited, next)) = read {
@@ -664,6 +701,7 @@ impl Scan {
             }
             return if more { Next::Again } else { Next::Over };
         }
+        let is_range_over = until.is_none();
         match until {
             Some(key) => self.left[0].2.start = key,
             None => drop(self.left.pop_front()),
@@ -673,8 +711,19 @@ impl Scan {
             | Purpose::Page { .. }
             | Purpose::Range(_)
             | Purpose::Read(_)
-            | Purpose::Value(_) => {
+            | Purpose::Value(_)
+            | Purpose::Prefetch(_) => {
                 unreachable!("dealt with above")
+            }
+            Purpose::Count(_, count) => {
+                for (key, row) in rows {
+                    let at = RowKey { space, key };
+                    let ends_ms = row::ends_ms(&at, &row);
+                    count.feed(at.key, ends_ms);
+                }
+                if is_range_over {
+                    count.end_range();
+                }
             }
             Purpose::Hash { hash, .. } => rows.for_each(|(key, row)| hash.add(space, &key, &row)),
             Purpose::Load { loader, .. } => {
@@ -785,13 +834,17 @@ impl Purpose {
         }
     }
 
-    fn finish(self, id: u64, out: &mut Vec<Found>) {
+    fn finish(self, core: &mut Core, id: u64, out: &mut Vec<Found>) {
         match self {
             Purpose::Walk { .. }
             | Purpose::Page { .. }
             | Purpose::Range(_)
             | Purpose::Read(_)
             | Purpose::Value(_) => {}
+            Purpose::Count(origin, count) => {
+                let reply = core.key_counts.finish(*count).map(WalkReply::Count);
+                out.extend(reply.map(|reply| Found::Walk { origin, more: false, reply }));
+            }
             Purpose::Hash { shard, index, hash } => {
                 out.push(Found::Hash { shard, index, hash: hash.finish() });
             }
@@ -803,8 +856,9 @@ impl Purpose {
             Purpose::CacheSlice(shard, slice) => out.push(Found::CacheSlice(shard, slice)),
             Purpose::Expired(scan, has_expired) => out.push(Found::Expired(scan, has_expired)),
             Purpose::Sweep { shard, kind, found, .. } => {
-                out.push(Found::Sweep { shard, kind, found })
+                out.push(Found::Sweep { shard, kind, found, is_fetched: false })
             }
+            Purpose::Prefetch(prefetch) => out.push(prefetch.then),
             Purpose::Snapshot { shard, to } => {
                 let rows = Vec::new();
                 out.push(Found::Snapshot { shard, to, scan: id, rows, last: true });

@@ -35,7 +35,9 @@ impl Scans {
                 true => engine_range(*data, left),
                 false => engine_range(*data, &KeyRange::all()),
             };
-            (scan.view, scan.left.iter().map(range).collect())
+            let mut ranges = Vec::from_iter(scan.left.iter().map(range));
+            ranges.dedup();
+            (scan.view, ranges)
         })
     }
 }
