@@ -36,7 +36,7 @@
 //! | `lock` | what a lock covers, and the sets of locks that both sides keep |
 //! | `message` | the calls between the nodes and the manager |
 //! | `staging` | the chunks in which a large transaction waits for its steps |
-//! | `manager` | the elected side: the lock table, the journal, the applier, large steps and the collector |
+//! | `manager` | the elected side: a pure core with the locks and the commits, and the tasks that write for it |
 //! | `client` | every node's side: [`Store`], [`Session`], [`Transaction`], the tail and the caches |
 //! | `restore` | how a restore replaces the manager |
 

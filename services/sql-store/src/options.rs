@@ -74,6 +74,11 @@ impl Options {
     /// The lease of every server.
     pub(crate) const LEASE: Duration = Duration::from_secs(1);
 
+    /// The lease that a manager uses, and promises to its successor.
+    pub(crate) fn promised_lease(&self) -> Duration {
+        self.lease * 3 / 10
+    }
+
     /// The size of the keys and values in a staged chunk.
     pub(crate) fn chunk_bytes(&self) -> usize {
         2 * self.step_bytes

@@ -47,7 +47,7 @@ pub enum Direction {
 }
 
 /// How a lock is held.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mode {
     /// Together with other shared locks.
     Shared,
@@ -76,7 +76,7 @@ pub enum Locked {
 }
 
 /// A committed state of the store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Snapshot {
     /// It includes exactly the commits up to this timestamp.
     pub timestamp: u64,
@@ -89,7 +89,7 @@ pub struct Snapshot {
 }
 
 /// What a commit was given.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Committed {
     /// Its timestamp, or 0 if it wrote nothing. Commits of one batch share a timestamp.
     pub timestamp: u64,

@@ -1,7 +1,7 @@
 //! The way to the manager: on this node if it is elected here, and otherwise by a call.
 
 use crate::layout::{self, Field, TENURE, Tenure};
-use crate::manager::{Manager, Metrics};
+use crate::manager::{self, Manager, Metrics};
 use crate::message::{Reply, Request};
 use crate::signal::Stop;
 use crate::{Error, Options, Result, locked};
@@ -207,7 +207,7 @@ impl Route {
         // A task of its own, so that it continues when the caller gives up.
         self.db.spawn(async move {
             let Route { db, peers, options, metrics, .. } = &*route;
-            let start = Manager::start(
+            let start = manager::start(
                 db.clone(),
                 peers.clone(),
                 options.clone(),
@@ -247,7 +247,7 @@ impl Route {
         while self.commits.load(SeqCst) > 0 && self.db.now() < began + tick / 5 {
             self.db.sleep(tick / 500).await;
         }
-        manager.retire().await;
+        manager::retire(&manager).await;
     }
 }
 

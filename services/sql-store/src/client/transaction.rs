@@ -51,6 +51,8 @@ struct State {
     /// The greatest timestamp of a version that a read of the newest state has returned.
     newest_read: u64,
     holder: Option<Arc<Holder>>,
+    /// Whether a statement has begun and not ended.
+    is_in_statement: bool,
     /// Whether the manager has confirmed its locks during this statement.
     is_confirmed: bool,
     /// Whether this statement has asked for the [writers](crate::Writers) of what it reads.
@@ -117,13 +119,13 @@ impl Transaction {
     }
 
     /// Begins a statement, and returns the savepoint that undoes it. Under READ COMMITTED the next
-    /// read takes a new snapshot.
+    /// read takes a new snapshot. Any answer that the statement has had from the manager can be that.
     pub fn begin_statement(&self) -> Savepoint {
         let mut state = self.state();
         if self.0.isolation != Isolation::RepeatableRead {
             state.pin = None;
         }
-        (state.is_confirmed, state.knows_writers) = (false, false);
+        (state.is_in_statement, state.is_confirmed, state.knows_writers) = (true, false, false);
         state.buffer.savepoint()
     }
 
@@ -132,9 +134,9 @@ impl Transaction {
     pub fn check_locks(&self) -> Pending<'_, Result<()>> {
         Box::pin(async move {
             let holder = {
-                let state = self.open()?;
-                let is_due = !state.is_confirmed && state.relies_on_locks(self.0.isolation);
-                state.holder.clone().filter(|_| is_due)
+                let mut state = self.open()?;
+                state.is_in_statement = false;
+                state.unconfirmed_holder(self.0.isolation)
             };
             if let Some(holder) = holder {
                 self.confirm(&holder).await?;
@@ -150,7 +152,9 @@ impl Transaction {
 
     /// Undoes the writes and events since a savepoint. Locks stay, as in InnoDB.
     pub fn rollback_to(&self, savepoint: Savepoint) {
-        self.state().buffer.rollback_to(savepoint);
+        let mut state = self.state();
+        state.is_in_statement = false;
+        state.buffer.rollback_to(savepoint);
     }
 
     /// Its snapshot, which is taken now if there is none.
@@ -748,7 +752,32 @@ impl Transaction {
             return Ok(Arc::clone(pin));
         }
         self.take_deferred_locks().await?;
+        if let Some(pin) = self.pin_with_locks().await? {
+            return self.adopt(pin);
+        }
         self.adopt(self.0.session.client.take_snapshot().await?)
+    }
+
+    /// The snapshot that has come with the answer about this statement's locks. The statement has asked
+    /// for that itself, so it has every commit that was acknowledged before the statement began.
+    async fn pin_with_locks(&self) -> Result<Option<Pin>> {
+        let holder = {
+            let state = self.open()?;
+            if !state.is_in_statement {
+                return Ok(None);
+            }
+            // Under REPEATABLE READ, the snapshot may show that the locks are needed no more.
+            let isolation = self.0.isolation;
+            state.unconfirmed_holder(isolation).filter(|_| isolation != Isolation::RepeatableRead)
+        };
+        // The end of the statement would ask this anyway.
+        if let Some(holder) = holder {
+            self.confirm(&holder).await?;
+        }
+        let Session { client, seen, .. } = &self.0.session;
+        let is_confirmed = self.open()?.is_confirmed;
+        let pin = is_confirmed.then(|| client.pin_newest()).flatten();
+        Ok(pin.filter(|pin| pin.snapshot.timestamp >= seen.load(Relaxed)))
     }
 
     fn adopt(&self, pin: Pin) -> Result<Arc<Pin>> {
@@ -841,6 +870,11 @@ impl State {
             && !self.holder.as_ref().is_some_and(|it| it.with_locks(|held| held.guards_data))
             && self.pin.as_ref().is_some_and(is_covered);
         !only_reads_snapshot && self.holder.as_ref().is_some_and(|it| it.claim().ticket.is_some())
+    }
+
+    /// Its holder, if it relies on locks that the manager has not confirmed during this statement.
+    fn unconfirmed_holder(&self, isolation: Isolation) -> Option<Arc<Holder>> {
+        self.holder.clone().filter(|_| !self.is_confirmed && self.relies_on_locks(isolation))
     }
 
     fn keep_prefetched(&mut self, found: KeyWrite) {

@@ -14,7 +14,7 @@ pub const STEPS_IN_BATCH: usize = 2;
 /// The versions that one write replaces may have this many times `step_bytes`, unless it is one.
 const STEPS_REPLACED: usize = 16;
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Batch {
     pub writes: Vec<KeyWrite>,
     pub record: BatchRecord,

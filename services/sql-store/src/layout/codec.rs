@@ -41,7 +41,7 @@ pub trait Field: Sized {
 
 /// The place of a field that has no meaning any more: a number, a flag, or a list or an option that is
 /// always empty. It is written as 0.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Unused;
 
 /// Compresses an encoded value that is soon deleted again, if that makes it shorter. Until then it passes

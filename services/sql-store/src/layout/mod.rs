@@ -66,7 +66,7 @@ pub const DESTROYED: u8 = b'x';
 const KEYS_IN_READ: usize = 1_000;
 
 /// Names what holds locks: a transaction, or one named lock of a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HolderId {
     /// Drawn at random by each process.
     pub client: u64,
@@ -124,7 +124,7 @@ fn peek_varint(input: &mut &[u8]) -> Option<u64> {
 
 /// How far commits are applied, apart from those in the slots. The manager's writes are conditional
 /// on its epoch.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Head {
     pub epoch: u64,
     /// Counts the writes, so that the manager can tell whether its last one happened.
@@ -139,7 +139,7 @@ pub struct Head {
 }
 
 /// A large transaction that has committed, and whose versions are provisional.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Reserved {
     pub holder: HolderId,
     pub timestamp: u64,
@@ -156,7 +156,7 @@ pub struct Progress {
 }
 
 /// A large transaction of release 0.1 that has committed, and is applied before any other.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Pending {
     pub holder: HolderId,
     pub staged: Staged,
@@ -168,7 +168,7 @@ pub struct Pending {
 }
 
 /// The chunks of a large transaction: first its writes, then its events.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Staged {
     pub write_chunks: u64,
     pub event_chunks: u64,
@@ -176,7 +176,7 @@ pub struct Staged {
 }
 
 /// What changes seldom, so that reading it does not wait for commits.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Tenure {
     pub epoch: u64,
     /// Snapshots before this timestamp may have lost versions, and commits their records.
@@ -186,7 +186,7 @@ pub struct Tenure {
 }
 
 /// How far the applier has come.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Applied {
     /// Versions up to this timestamp are written without undo keys, so older snapshots are lost.
     pub floor: u64,
@@ -203,7 +203,7 @@ impl Tenure {
 }
 
 /// What one write of the head or one step committed, and what garbage it left.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BatchRecord {
     pub outcomes: Vec<(HolderId, Committed)>,
     /// The keys whose version it replaced, and whether by a tombstone.
@@ -318,6 +318,11 @@ pub async fn read<T: Field>(
 ) -> crate::Result<Option<T>> {
     let found = db.get(&BUCKET, key.into()).await?;
     Ok(found.map(|found| T::decode(found.value)).transpose()?)
+}
+
+/// The last id that is stored for a counter, or 0.
+pub async fn read_counter(db: &handle::db::Database, name: &[u8]) -> crate::Result<u64> {
+    Ok(read(db, counter_key(name)).await?.unwrap_or(0))
 }
 
 /// Sets keys in one write. It may happen more than once.

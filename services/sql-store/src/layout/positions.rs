@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 
 /// A timestamp for each key.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Positions {
     first: u64,
     /// The keys from which on another timestamp holds, in ascending order.

@@ -28,7 +28,7 @@ const TRACES: u8 = b'g';
 const LAST: u8 = b'h';
 
 /// The last batch of a slot. Its timestamp is 0 if there is none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Slot {
     pub timestamp: u64,
     pub time_ms: u64,
@@ -39,7 +39,7 @@ pub struct Slot {
 }
 
 /// What the order of commits needs to know about one of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Summary {
     pub holder: HolderId,
     pub event_bytes: u64,

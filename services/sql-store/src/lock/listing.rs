@@ -16,7 +16,7 @@ pub struct LockList {
 }
 
 /// A transaction that has asked for a lock, a named lock of a session, or a prepared branch.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LockHolder {
     /// Tells it from the other holders. It stays the same until the manager changes.
     pub id: u64,
@@ -39,7 +39,7 @@ pub struct LockHolder {
 }
 
 /// A lock that is held or wanted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lock {
     /// What it covers.
     pub object: LockObject,
@@ -48,7 +48,7 @@ pub struct Lock {
 }
 
 /// What a lock covers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockObject {
     /// One key.
     Key(Bytes),
@@ -59,7 +59,7 @@ pub enum LockObject {
 }
 
 /// A request that waits.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LockWait {
     /// The lock that it wants next.
     pub lock: Lock,
@@ -70,7 +70,7 @@ pub struct LockWait {
 }
 
 /// What the manager sends: each holder with its process, whose node only the nodes know.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Listed {
     pub holders: Vec<(HolderId, LockHolder)>,
     pub is_partial: bool,

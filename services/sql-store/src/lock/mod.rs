@@ -19,7 +19,7 @@ const NAMES: &[u8] = b"n";
 pub type Locks = Vec<(Target, Mode)>;
 
 /// What is locked. Keys and names begin with different bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     Point(Bytes),
     Range(KeyRange),

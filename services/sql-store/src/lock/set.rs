@@ -7,7 +7,7 @@ use crate::{Direction, Mode};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LockSet {
     points: BTreeMap<Bytes, Mode>,
     shared: RangeSet,

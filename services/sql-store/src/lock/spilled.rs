@@ -23,7 +23,7 @@ pub struct SpilledLocks {
 }
 
 /// What the manager knows about the spilled locks of a holder.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Outline {
     /// The node that has them.
     pub node: u64,

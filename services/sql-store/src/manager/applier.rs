@@ -1,65 +1,29 @@
-//! Brings the shards up to date with the [tail](super::redo), in rounds.
+//! Brings the shards up to date with the tail, in the rounds that the [core](super::core) plans.
 //!
-//! A round stays behind the oldest snapshot that a node may read, which is the *floor*. So it writes
-//! only the last version of each key, as a plain put or delete, in one sorted write for each shard:
+//! Up to the plan's floor, a round writes only the last version of each key, as a plain put or delete.
+//! Beyond that it keeps the versions that it replaces under undo keys. Each shard gets one sorted write:
 //!
 //! 1. It stores the floor, and the ranges that it is about to write. That also confirms its epoch.
 //! 2. It writes the shards, each behind a [fence](super::fences).
-//! 3. It stores how far each range has come, and only then tells the nodes.
+//! 3. It stores how far each range has come, and only then tells the core.
 //! 4. It deletes the redo records that no range needs any more.
-//!
-//! A round passes the floor if the tail is overfull, and for the keys of a large transaction, which
-//! writes the shards itself. It then keeps the versions that it replaces under undo keys.
-//!
-//! A shard that fails stays behind. Once its rows fill their part of the tail, its writers wait.
 
+use super::core::{Input, Plan, Redo};
+use super::driver::Manager;
 use super::fences::Fences;
-use super::redo::{Redo, RedoLog};
-use super::{Manager, State, change_tenure};
 use crate::layout::batch::{Batch, replaced_versions};
-use crate::layout::positions::Positions;
-use crate::layout::{
-    self, Applied, BATCHES, BUCKET, Field, KeyWrite, Undo, VERSION_BYTES, Version, slots,
-};
-use crate::message::CommitRequest;
-use crate::{Error, Options, Result};
+use crate::layout::{self, Applied, BATCHES, BUCKET, Field, KeyWrite, Undo, Version, slots};
+use crate::{Error, Result};
 use base::KeyRange;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::db::{self, Database, Range};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
 
 /// The most versions or redo records in one write.
 const KEYS_IN_WRITE: usize = 1_000;
-/// A short tail is applied once in so many ticks, which makes the writes larger.
-const TICKS_BETWEEN_ROUNDS: u32 = 4;
-/// With more ranges at positions of their own, a round levels them. Every update lists them.
-const RANGES_MAX: usize = 16;
-
-/// What the applier shares with the rest of the manager.
-#[derive(Default)]
-pub struct Applier {
-    /// Until then, each batch has written its rows itself.
-    pub is_started: bool,
-    /// No snapshot before this timestamp is promised any more. It is ahead of the stored one.
-    pub floor: u64,
-    /// Until then, nodes may have snapshots that the manager has not heard of.
-    pub floor_stays_until: Duration,
-    /// The ranges that have failed, if their rows fill their part of the tail.
-    full: Vec<KeyRange>,
-}
-
-/// What a round is to do.
-struct Plan {
-    floor: u64,
-    /// The position for all keys, and that with the keys of large transactions.
-    general: u64,
-    target: Positions,
-    applied: Positions,
-    batches: Vec<Redo>,
-}
 
 /// The versions for one shard, by key and then by timestamp.
 struct Share {
@@ -68,141 +32,60 @@ struct Share {
     timestamps: Vec<u64>,
 }
 
-impl Applier {
-    pub fn holds_back(&self, commit: &CommitRequest) -> bool {
-        self.full.iter().any(|range| commit.rows().any(|(key, _)| range.contains(key)))
-    }
-}
-
-/// Whether a round should not wait for its time.
-pub fn is_urgent(redo: &RedoLog, options: &Options) -> bool {
-    redo.pending_bytes() > options.tail_bytes / 2
-}
-
-/// Makes further batches leave their rows to the applier. No batch may be under way.
-pub async fn start(manager: &Manager) -> Result<()> {
-    let positions = Positions::everywhere(manager.published());
-    let applied = Applied { positions: positions.clone(), ..Applied::default() };
-    change_tenure(manager, |tenure| tenure.applier = Some(applied.clone())).await?;
-    let (now, mut state) = (manager.db.now(), manager.state());
-    state.redo.advance(&positions, positions.least(), manager.options.tail_bytes / 16)?;
-    state.applier.is_started = true;
-    if manager.epoch > 1 {
-        let until = &mut state.applier.floor_stays_until;
-        *until = (now + manager.options.client_timeout).max(*until);
-    }
-    Ok(())
-}
-
 /// `writing` has the ranges that earlier managers may still be writing.
-pub async fn run(manager: Arc<Manager>, writing: Vec<KeyRange>) {
+pub async fn run(
+    manager: Arc<Manager>,
+    mut plans: UnboundedReceiver<Plan>,
+    writing: Vec<KeyRange>,
+) {
     let (db, tick) = (&manager.db, manager.options.tick());
     let mut fences = Fences::new(db.with_timeout(tick), writing);
-    loop {
-        await_round(&manager).await;
-        let result = round(&manager, &mut fences).await;
-        // The writer also fails the large transactions that have waited for too long.
-        manager.head_due.notify_one();
-        if let Err(error) = result {
+    while let Some(plan) = plans.recv().await {
+        let written = write_plan(&manager, &mut fences, plan).await;
+        let deleted = delete_redo(&manager).await;
+        let count = *deleted.as_ref().unwrap_or(&0);
+        if let Err(error) = deleted.and(written) {
             if let Error::Internal(why) = error {
                 tracing::error!("committed SQL rows cannot be written to their shards yet: {why}");
                 db.sleep(manager.options.client_timeout).await;
             }
             db.sleep(tick / 10).await;
         }
-    }
-}
-
-async fn await_round(manager: &Manager) {
-    let (db, options, mut since) = (&manager.db, &manager.options, None);
-    loop {
-        let period = {
-            let State { redo, large_queue, applied, .. } = &*manager.state();
-            if is_urgent(redo, options) || large_queue.iter().any(|it| !it.is_applied(redo)) {
-                return;
-            }
-            let is_behind = redo.applied().least() < applied.timestamp;
-            let is_long = redo.pending_bytes() > options.tail_bytes / 32;
-            let has_work = is_behind || !redo.stored.is_empty();
-            has_work.then(|| options.tick() * if is_long { 1 } else { TICKS_BETWEEN_ROUNDS })
-        };
-        match period {
-            Some(period) if db.now() >= *since.get_or_insert(db.now()) + period => return,
-            Some(_) => drop(db.within(options.tick(), manager.applier_due.notified()).await),
-            None => manager.applier_due.notified().await,
-        }
+        manager.step(Input::RoundEnded(count));
     }
 }
 
 /// Fails if any part of it has.
-async fn round(manager: &Manager, fences: &mut Fences) -> Result<()> {
-    let Some(plan) = plan(manager)? else { return Ok(()) };
-    let (mut reached, mut failed, mut result) = (plan.target.clone(), Vec::new(), Ok(()));
-    if plan.target != plan.applied {
-        let shares = shares(&manager.db, &plan).await?;
-        let ranges = Vec::from_iter(shares.iter().map(|share| &share.keys));
-        let held = fences.take(&ranges).await;
-        let (floor, positions) = (plan.floor, plan.applied.clone());
-        let writing = fences.in_doubt().iter().chain(ranges).cloned().collect();
-        let mut stored = Applied { floor, positions, writing };
-        if !shares.is_empty() {
-            change_tenure(manager, |tenure| tenure.applier = Some(stored.clone())).await?;
+async fn write_plan(manager: &Manager, fences: &mut Fences, plan: Plan) -> Result<()> {
+    if plan.target == plan.applied {
+        return Ok(());
+    }
+    let shares = shares(&manager.db, &plan).await?;
+    let ranges = Vec::from_iter(shares.iter().map(|share| &share.keys));
+    let held = fences.take(&ranges).await;
+    let (floor, positions) = (plan.floor, plan.applied.clone());
+    let writing = fences.in_doubt().iter().chain(ranges).cloned().collect();
+    let mut stored = Applied { floor, positions, writing };
+    if !shares.is_empty() {
+        manager.change_tenure(|tenure| tenure.applier = Some(stored.clone())).await?;
+    }
+    let writes = shares
+        .iter()
+        .zip(held)
+        .map(|(share, fence)| async move { write_share(manager, share, floor, fence?).await });
+    let (mut reached, mut failed, mut result) = (plan.target, Vec::new(), Ok(()));
+    for (share, written) in shares.iter().zip(join_all(Vec::from_iter(writes)).await) {
+        fences.give_back(&share.keys, &written);
+        if let Err(error) = written {
+            reached = reached.without(&share.keys);
+            failed.push(share.keys.clone());
+            result = Err(error.into());
         }
-        let writes = shares
-            .iter()
-            .zip(held)
-            .map(|(share, fence)| async move { write_share(manager, share, floor, fence?).await });
-        for (share, written) in shares.iter().zip(join_all(Vec::from_iter(writes)).await) {
-            fences.give_back(&share.keys, &written);
-            if let Err(error) = written {
-                reached = reached.without(&share.keys);
-                failed.push(share);
-                result = Err(error.into());
-            }
-        }
-        (stored.positions, stored.writing) =
-            (reached.max(&plan.applied), fences.in_doubt().to_vec());
-        change_tenure(manager, |tenure| tenure.applier = Some(stored.clone())).await?;
-        let (tail_bytes, mut state) = (manager.options.tail_bytes, manager.state());
-        state.redo.advance(&reached, plan.general, tail_bytes / 16)?;
-        let is_full =
-            !failed.is_empty() && unapplied_bytes(&state.redo, plan.general)? >= tail_bytes / 4;
-        state.applier.full = failed.iter().filter(|_| is_full).map(|it| it.keys.clone()).collect();
     }
-    // Commits and large transactions may be waiting for this round.
-    manager.journal_due.notify_one();
-    manager.head_due.notify_one();
-    delete_redo(manager).await.and(result)
-}
-
-fn plan(manager: &Manager) -> Result<Option<Plan>> {
-    let (now, tail_bytes, mut state) =
-        (manager.db.now(), manager.options.tail_bytes, manager.state());
-    let State { redo, applier, holders, large_queue, applied, .. } = &mut *state;
-    let published = applied.timestamp;
-    if !applier.is_started {
-        redo.advance(&Positions::everywhere(published), published, tail_bytes / 16)?;
-        return Ok(None);
-    }
-    if now >= applier.floor_stays_until {
-        let oldest = holders.oldest_snapshot().map_or(published, |oldest| oldest.min(published));
-        applier.floor = applier.floor.max(oldest);
-    }
-    let mut general = applier.floor.max(redo.attempted());
-    if is_urgent(redo, &manager.options) {
-        general = general.max(redo.leaving(tail_bytes / 4));
-    }
-    if redo.applied().ranges() > RANGES_MAX {
-        general = general.max(redo.applied().greatest());
-    }
-    let (applied, floor) = (redo.applied().clone(), applier.floor);
-    let mut target = applied.max(&Positions::everywhere(general));
-    for large in &*large_queue {
-        target = target.raised(&large.submission.keys, large.after);
-    }
-    assert!(target.greatest() <= published, "the applier would pass timestamp {published}");
-    let batches = redo.between(applied.least(), target.greatest()).cloned().collect();
-    Ok(Some(Plan { floor, general, target, applied, batches }))
+    (stored.positions, stored.writing) = (reached.max(&plan.applied), fences.in_doubt().to_vec());
+    manager.change_tenure(|tenure| tenure.applier = Some(stored.clone())).await?;
+    manager.step(Input::Applied { reached, attempted: plan.general, failed });
+    result
 }
 
 /// The versions that a round writes, by their shards. Of those up to the floor, each key keeps one.
@@ -211,7 +94,7 @@ async fn shares(db: &Database, plan: &Plan) -> Result<Vec<Share>> {
     for redo @ Redo { timestamp, .. } in &plan.batches {
         let is_due =
             |key: &Bytes| (plan.applied.of(key) + 1..=plan.target.of(key)).contains(timestamp);
-        let rows = redo.decode()?.into_iter().filter(|(key, _)| is_due(key));
+        let rows = redo.decode().into_iter().filter(|(key, _)| is_due(key));
         due.extend(rows.map(|row| (row, *timestamp)));
     }
     // The sort is stable.
@@ -294,26 +177,12 @@ fn versions(
     Ok(batch)
 }
 
-/// The weight of the versions up to a timestamp that the shards do not have.
-fn unapplied_bytes(redo: &RedoLog, until: u64) -> Result<usize> {
-    let mut bytes = 0;
-    for batch in redo.between(redo.applied().least(), until) {
-        let rows = batch.decode()?.into_iter();
-        let rows = rows.filter(|(key, _)| redo.applied().of(key) < batch.timestamp);
-        bytes += rows.map(|row| VERSION_BYTES + layout::size(&row)).sum::<usize>();
-    }
-    Ok(bytes)
-}
-
 /// Deletes the redo records whose rows all shards have, with writes that each stay in one shard.
-async fn delete_redo(manager: &Manager) -> Result<()> {
-    let mut keys = {
-        let redo = &manager.state().redo;
-        let applied = redo.stored.iter().take_while(|it| **it <= redo.applied().least());
-        Vec::from_iter(applied.map(|timestamp| slots::redo_key(*timestamp)))
-    };
+/// Returns their number.
+async fn delete_redo(manager: &Manager) -> Result<usize> {
+    let mut keys = Vec::from_iter(manager.state().redo.obsolete().map(slots::redo_key));
     keys.sort_unstable();
-    let Some((first, last)) = keys.first().zip(keys.last()) else { return Ok(()) };
+    let Some((first, last)) = keys.first().zip(keys.last()) else { return Ok(0) };
     let (db, mut rest) = (&manager.db, &keys[..]);
     for shard in db.shards(&BUCKET, &Range::between(first, [&last[..], &[0]].concat())).await? {
         let count = rest.partition_point(|key| shard.keys.contains(key));
@@ -322,6 +191,5 @@ async fn delete_redo(manager: &Manager) -> Result<()> {
         }
     }
     manager.metrics.keys.add(keys.len() as u64);
-    manager.state().redo.stored.drain(..keys.len());
-    Ok(())
+    Ok(keys.len())
 }

@@ -1,13 +1,10 @@
 //! Deletes what no snapshot can need any more: replaced versions, tombstones and destroyed ranges.
 //! Less often it also deletes old feed entries, and the chunks of transactions that never committed.
 //!
-//! The horizon is the oldest snapshot that a node has reported, or the timestamp of
-//! `client_timeout` ago if that is older. The second bound protects snapshots that are too young to
-//! have been reported. A node that falls silent while it has something open holds the horizon back
-//! for `resolve_timeout`, so that it can still learn the outcomes of its commits.
-//! The horizon is stored before anything below it is deleted.
+//! The [core](super::core) chooses the horizon. That is stored before anything below it is deleted.
 
-use super::{Manager, change_tenure};
+use super::core::Input;
+use super::driver::Manager;
 use crate::layout::slots::{self, Traces};
 use crate::layout::{
     self, BATCHES, BUCKET, BatchRecord, DESTROYED, Field, HolderId, STAGED, UNDO_BLOCKS, Version,
@@ -18,9 +15,8 @@ use crate::{Error, Result};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::db::{Database, Range};
-use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
 
 /// The most keys that one write deletes. Commits to their shard wait for it.
 const KEYS_IN_WRITE: usize = 250;
@@ -33,27 +29,23 @@ const TICKS_BETWEEN_SWEEPS: u64 = 60;
 
 /// If it `awaits_nodes` that have not reported, it first gives them time to ask for the outcomes of
 /// their commits.
-pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
+pub async fn run(
+    manager: Arc<Manager>,
+    mut rounds: UnboundedReceiver<Option<u64>>,
+    awaits_nodes: bool,
+) {
     if awaits_nodes {
         await_nodes(&manager).await;
     }
-    // When which timestamp was the newest, oldest first.
-    let mut history: VecDeque<(Duration, u64)> = VecDeque::new();
-    let (mut aged, mut collected) = (None, None);
+    let mut collected = None;
     for tick in 1u64.. {
-        let timestamp = manager.state().stored.timestamp;
-        history.push_back((manager.db.now(), timestamp));
-        manager.db.sleep(manager.options.tick()).await;
-        let now = manager.db.now();
-        while history.front().is_some_and(|(at, _)| *at + manager.options.client_timeout <= now) {
-            aged = history.pop_front().map(|(_, timestamp)| timestamp);
-        }
+        manager.step(Input::CollectorIdle(collected));
+        let Some(horizon) = rounds.recv().await else { return };
         let round = async {
-            if let Some(aged) = aged.filter(|aged| collected < Some(*aged)) {
-                let horizon = raise_horizon(&manager, aged);
-                if collected < Some(horizon) && collect(&manager, horizon).await? {
-                    collected = Some(horizon);
-                }
+            if let Some(horizon) = horizon
+                && collect(&manager, horizon).await?
+            {
+                collected = Some(horizon);
             }
             if tick % TICKS_BETWEEN_SWEEPS == 0 {
                 manager.confirm().await?;
@@ -70,8 +62,7 @@ pub async fn run(manager: Arc<Manager>, awaits_nodes: bool) {
     }
 }
 
-/// Waits until all nodes answer, or for `resolve_timeout`. A node that answers also sends heartbeats,
-/// so the manager then hears of its snapshots within `client_timeout`.
+/// Waits until all nodes answer, or for `resolve_timeout`.
 async fn await_nodes(manager: &Manager) {
     let (db, options, tick) = (&manager.db, &manager.options, manager.options.tick());
     let deadline = db.now() + options.resolve_timeout;
@@ -79,24 +70,15 @@ async fn await_nodes(manager: &Manager) {
         db.sleep(tick).await;
         let answers = nodes::ask_all::<u64>(peers, NodeRequest::Identify, tick).await;
         if answers.iter().all(|(_, client)| client.is_some()) {
-            let until = &mut manager.state().applier.floor_stays_until;
-            *until = (db.now() + options.client_timeout).min(*until);
-            return;
+            return manager.step(Input::NodesAnswered);
         }
     }
-}
-
-fn raise_horizon(manager: &Manager, aged: u64) -> u64 {
-    let mut state = manager.state();
-    let wanted = state.holders.oldest_needed().map_or(aged, |oldest| oldest.min(aged));
-    state.horizon = state.horizon.max(wanted);
-    state.horizon
 }
 
 /// Returns whether all garbage up to the horizon is gone.
 async fn collect(manager: &Manager, horizon: u64) -> Result<bool> {
     let db = &manager.db;
-    change_tenure(manager, |tenure| tenure.horizon = tenure.horizon.max(horizon)).await?;
+    manager.change_tenure(|tenure| tenure.horizon = tenure.horizon.max(horizon)).await?;
     let mut batches = layout::numbered_range(BATCHES, 0, horizon + 1).limit(64);
     loop {
         let page = db.range(&BUCKET, &batches).await?;

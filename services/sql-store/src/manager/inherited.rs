@@ -6,37 +6,18 @@
 //!
 //! A [restore](crate::restore) needs them finished first, and leaves out the keys below `local/`.
 
-use super::Manager;
-use super::roster::ELECTIONS;
+use super::locks::StoredLocks;
+use super::tenure::ELECTIONS;
 use crate::Result;
-use crate::layout::{Field, Head, HolderId, fields};
-use crate::lock::Locks;
-use crate::lock::spilled::Outline;
-use crate::message::{Claim, CommitRequest};
+use crate::layout::{Field, Head, HolderId};
 use handle::db::{Database, Range};
 use std::collections::BTreeMap;
 
 const PREFIX: &str = "local/sql/large/";
-/// The locks must fit into one value. Those on single keys are spilled long before.
-pub const LOCK_BYTES_MAX: usize = 3 << 20;
-
-/// What the manager knew of a holder when it committed.
-pub struct StoredLocks {
-    pub claim: Claim,
-    pub locks: Locks,
-    pub outline: Option<Outline>,
-}
-
-fields!(StoredLocks: claim, locks, outline);
 
 /// Call this before the write that commits the transaction.
-pub async fn store(manager: &Manager, request: &CommitRequest) {
-    // A successor reads the records of branches at its start, so they must be whole by then.
-    if request.branch.is_some() {
-        return;
-    }
-    let Some(record) = manager.state().holders.locks_to_store(request.claim) else { return };
-    let _ = manager.db.set(&ELECTIONS, key(request.claim.holder), record.encode()).await;
+pub async fn store(db: &Database, record: &StoredLocks) {
+    let _ = db.set(&ELECTIONS, key(record.claim.holder), record.encode()).await;
 }
 
 /// Deletes a record in the background.

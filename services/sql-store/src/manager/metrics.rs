@@ -1,18 +1,19 @@
 //! What the manager counts.
 
+use super::core::Count;
 use kit::metrics::{Counter, Gauge, Registry};
 
 #[derive(Clone)]
 pub struct Metrics {
-    pub(super) commits: Counter,
-    pub(super) batches: Counter,
+    commits: Counter,
+    batches: Counter,
     pub(super) written_batches: Counter,
-    pub(super) calls: Counter,
+    calls: Counter,
     pub(super) keys: Counter,
     pub(super) fenced: Counter,
-    pub(super) lock_waits: Counter,
+    lock_waits: Counter,
     pub(super) waiting: Gauge,
-    pub(super) deadlocks: Counter,
+    deadlocks: Counter,
     pub(super) takeovers: Counter,
     pub(super) reclaimed: Counter,
 }
@@ -59,5 +60,16 @@ impl Metrics {
                  transaction manager",
             ),
         }
+    }
+
+    pub(super) fn count(&self, count: Count) {
+        let counter = match count {
+            Count::Call => &self.calls,
+            Count::Commit => &self.commits,
+            Count::Batch => &self.batches,
+            Count::LockWait => &self.lock_waits,
+            Count::Deadlock => &self.deadlocks,
+        };
+        counter.add(1);
     }
 }

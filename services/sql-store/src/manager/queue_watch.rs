@@ -1,6 +1,6 @@
 //! Tells the node that delivers messages which [queues](crate::layout::queue) have got some.
 
-use super::Manager;
+use super::driver::Manager;
 use crate::layout::queue::list;
 use bytes::Bytes;
 use handle::db::{Database, Error};
@@ -14,17 +14,9 @@ pub struct QueueWatch {
     began_at: u64,
 }
 
-/// The queues that have got messages since the watch last asked.
-#[derive(Default)]
-pub(crate) struct Filled {
-    pub names: BTreeSet<Bytes>,
-    /// Whether there may be others. Nobody notes the queues of a large transaction.
-    pub is_incomplete: bool,
-}
-
 impl QueueWatch {
     pub(crate) fn new(manager: Arc<Manager>) -> QueueWatch {
-        manager.filled(|filled| filled.is_incomplete = true);
+        manager.filled.add_unknown();
         QueueWatch { began_at: manager.published(), manager }
     }
 
@@ -47,16 +39,14 @@ impl QueueWatch {
     /// are lost if the future is dropped.
     pub async fn next(&self, db: &Database) -> Result<BTreeSet<Bytes>, Error> {
         loop {
-            let Filled { mut names, is_incomplete } = self.manager.filled(std::mem::take);
+            let (mut names, is_incomplete) = self.manager.filled.take();
             if is_incomplete {
-                let listed = list(db).await;
-                self.manager.filled(|filled| filled.is_incomplete |= listed.is_err());
-                names.extend(listed?);
+                names.extend(list(db).await.inspect_err(|_| self.manager.filled.add_unknown())?);
             }
             if !names.is_empty() {
                 return Ok(names);
             }
-            self.manager.queue_filled.notified().await;
+            self.manager.filled.changed.notified().await;
         }
     }
 }

@@ -10,27 +10,36 @@
 //! conditional on the stored version of one of its own rows, its *fence*. Until that row is written,
 //! the transaction cannot be published, and writing the same step twice does no harm.
 
-use super::Manager;
+use super::core::CHUNKS_IN_RECORD;
+use super::metrics::Metrics;
+use super::stored_rows::StoredRows;
+use super::tenure::{self, Replaced};
 use crate::layout::undo::UndoWriter;
 use crate::layout::{
     self, BUCKET, DATA, EVENTS, Field, KeyWrite, Progress, Reserved, Undo, Unused, Version, queue,
 };
-use crate::manager::stored_rows::StoredRows;
-use crate::{Error, KeyRange, Result};
+use crate::{Error, KeyRange, Options, Result};
 use base::codec::Writer;
 use bytes::Bytes;
-use handle::db::{self, Range, Transaction};
+use handle::db::{self, Database, Range, Transaction};
+use tokio::sync::Semaphore;
 
 /// How many chunks of all large transactions are written at once. Transactions take turns, so that a
 /// smaller one ends first.
-pub const CHUNKS_AT_ONCE: usize = 2;
-/// The progress is stored, and the chunks before it are deleted, once in so many chunks. The
-/// publication deletes the last ones.
-pub const CHUNKS_IN_RECORD: u64 = 16;
+const CHUNKS_AT_ONCE: usize = 2;
+
+/// Writes the large transactions of one manager.
+pub struct StepWriter {
+    db: Database,
+    options: Options,
+    metrics: Metrics,
+    epoch: u64,
+    turns: Semaphore,
+}
 
 /// One attempt to write what is left of a transaction.
 struct Steps<'a> {
-    manager: &'a Manager,
+    writer: &'a StepWriter,
     reserved: Reserved,
     /// The keys whose earlier versions nobody reads.
     unread: &'a [KeyRange],
@@ -43,21 +52,50 @@ struct Row {
     is_new: bool,
 }
 
+impl StepWriter {
+    pub fn new(db: &Database, options: &Options, metrics: &Metrics, epoch: u64) -> StepWriter {
+        let (db, options, metrics) = (db.clone(), options.clone(), metrics.clone());
+        StepWriter { db, options, metrics, epoch, turns: Semaphore::new(CHUNKS_AT_ONCE) }
+    }
+
+    /// Writes what is left of a transaction. It has committed, so there is no giving up. `unread` has
+    /// the keys whose earlier versions nobody reads.
+    pub async fn write_all(
+        &self,
+        reserved: Reserved,
+        mut unread: Vec<KeyRange>,
+    ) -> std::result::Result<(), Replaced> {
+        while let Err(error) = write(self, reserved, &std::mem::take(&mut unread)).await {
+            let mut pause = self.options.tick() / 10;
+            match (tenure::is_own(&self.db, self.epoch).await, error) {
+                (Ok(false), _) => return Err(Replaced),
+                (Ok(true), Error::Internal(why)) => {
+                    tracing::error!("a committed SQL transaction cannot be applied yet: {why}");
+                    pause = self.options.client_timeout;
+                }
+                _ => {}
+            }
+            self.db.sleep(pause).await;
+        }
+        Ok(())
+    }
+}
+
 /// Writes what is left of a transaction, up to the first error. Meeting another writer is one.
 /// `unread` must be empty after an error, since only a read shows how far an earlier attempt has come.
-pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -> Result<()> {
-    let (steps, key) = (Steps { manager, reserved, unread }, layout::progress_key(reserved.holder));
+async fn write(writer: &StepWriter, reserved: Reserved, unread: &[KeyRange]) -> Result<()> {
+    let (steps, key) = (Steps { writer, reserved, unread }, layout::progress_key(reserved.holder));
     let stored = steps.progress().await?;
     let (mut version, mut recorded) = (stored.version, Progress::decode(stored.value)?.chunk);
     let (rows_end, mut next) = (reserved.staged.write_chunks, recorded);
     let end = rows_end + reserved.staged.event_chunks;
     while next < end {
-        let (_turn, mut messages) = (manager.turns.acquire().await, Vec::new());
+        let (_turn, mut messages) = (writer.turns.acquire().await, Vec::new());
         if next < rows_end {
             messages = steps.write_rows(next).await?;
             next += 1;
         } else {
-            let count = manager.options.chunk_bytes().div_ceil(crate::layout::feed::CHUNK_BYTES);
+            let count = writer.options.chunk_bytes().div_ceil(crate::layout::feed::CHUNK_BYTES);
             let chunks = next..end.min(next + count as u64);
             steps.move_events(chunks.clone()).await?;
             next = chunks.end;
@@ -72,7 +110,7 @@ pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -
                 .for_each(|chunk| txn.delete(&BUCKET, layout::staged_key(reserved.holder, chunk)));
             txn.set(&BUCKET, &key, Progress { chunk: next, unused: Unused }.encode());
         };
-        let written = manager.db.commit_if(&BUCKET, &[(key.clone(), version)], record).await;
+        let written = writer.db.commit_if(&BUCKET, &[(key.clone(), version)], record).await;
         (version, recorded) = (written.map_err(failure)?, next);
     }
     Ok(())
@@ -81,7 +119,7 @@ pub async fn write(manager: &Manager, reserved: Reserved, unread: &[KeyRange]) -
 impl Steps<'_> {
     /// Writes the rows of a chunk, and returns its messages under their stored keys.
     async fn write_rows(&self, chunk: u64) -> Result<Vec<(Bytes, Bytes)>> {
-        let (Manager { db, options, .. }, mut messages) = (self.manager, Vec::new());
+        let (StepWriter { db, options, .. }, mut messages) = (self.writer, Vec::new());
         let mut writes = Vec::<KeyWrite>::decode(self.read_chunk(chunk).await?)?;
         writes.retain(|(key, value)| {
             let place = queue::place(key, self.reserved.timestamp, 0);
@@ -112,7 +150,7 @@ impl Steps<'_> {
 
     /// Stores the versions that some writes replace, and returns the versions that are still to write.
     async fn save_replaced(&self, writes: &[KeyWrite]) -> Result<Vec<Row>> {
-        let (Manager { db, options, .. }, timestamp) = (self.manager, self.reserved.timestamp);
+        let (StepWriter { db, options, .. }, timestamp) = (self.writer, self.reserved.timestamp);
         let (mut undo, mut rows) = (UndoWriter::new(db, options, timestamp), Vec::new());
         // One buffer for all keys and versions saves four allocations for each row.
         let mut out = Writer::with_capacity(options.chunk_bytes());
@@ -166,11 +204,11 @@ impl Steps<'_> {
             }
             Ok(())
         };
-        self.manager.db.transact(add).await
+        self.writer.db.transact(add).await
     }
 
     async fn write_step(&self, rows: &[Row]) -> Result<()> {
-        let (db, fence) = (&self.manager.db, fence(rows));
+        let (db, fence) = (&self.writer.db, fence(rows));
         let db::Versioned { value, version } =
             db.get(&BUCKET, &fence.key).await?.ok_or_else(overtaken)?;
         if Version::decode(value)?.timestamp >= self.reserved.timestamp {
@@ -182,7 +220,7 @@ impl Steps<'_> {
         let pairs =
             [fence].into_iter().chain(others).map(|it| (it.key.clone(), it.version.clone()));
         db.set_all_if(&BUCKET, version, pairs).await.map_err(failure)?;
-        self.manager.metrics.keys.add(rows.len() as u64);
+        self.writer.metrics.keys.add(rows.len() as u64);
         Ok(())
     }
 
@@ -193,18 +231,18 @@ impl Steps<'_> {
             let key = layout::numbered(EVENTS, &[timestamp, chunk - staged.write_chunks]);
             writes.push((key, self.read_chunk(chunk).await?));
         }
-        layout::set_all(&self.manager.db, &writes).await
+        layout::set_all(&self.writer.db, &writes).await
     }
 
     /// Only the publication deletes it.
     async fn progress(&self) -> Result<db::Versioned> {
         let key = layout::progress_key(self.reserved.holder);
-        self.manager.db.get(&BUCKET, key).await?.ok_or_else(overtaken)
+        self.writer.db.get(&BUCKET, key).await?.ok_or_else(overtaken)
     }
 
     async fn read_chunk(&self, chunk: u64) -> Result<Bytes> {
         let key = layout::staged_key(self.reserved.holder, chunk);
-        match self.manager.db.get(&BUCKET, key).await? {
+        match self.writer.db.get(&BUCKET, key).await? {
             Some(found) => Ok(layout::decompress(found.value)?),
             None if Progress::decode(self.progress().await?.value)?.chunk > chunk => {
                 Err(overtaken())

@@ -17,7 +17,7 @@ use kit::restore::UNFINISHED_MESSAGE;
 /// The manager's receipt for a holder. A holder that was dropped and created again gets another
 /// one, so a request with a ticket succeeds only if no lock was lost since the ticket was issued.
 /// A holder keeps its ticket when the next manager takes it over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket {
     pub epoch: u64,
     pub serial: u64,
@@ -27,7 +27,7 @@ pub struct Ticket {
 pub type SessionId = (u64, u64);
 
 /// Who asks. Without a ticket, the request creates the holder.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Claim {
     pub holder: HolderId,
     pub session: u64,
@@ -36,7 +36,7 @@ pub struct Claim {
 }
 
 /// What a request does about a conflict.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OnConflict {
     Queue { left_ms: u64 },
     Fail,
@@ -44,7 +44,7 @@ pub enum OnConflict {
 }
 
 /// Sending it again continues the same wait.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LockRequest {
     pub claim: Claim,
     /// Grows with each request of the holder.
@@ -55,7 +55,7 @@ pub struct LockRequest {
     pub unused: Unused,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockOutcome {
     /// All targets are locked, except for those at these indexes.
     Granted { skipped: Vec<u64> },
@@ -67,7 +67,7 @@ pub enum LockOutcome {
     Deadlock,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterChange {
     Add(u64),
     Raise(u64),
@@ -75,13 +75,13 @@ pub enum CounterChange {
 }
 
 /// The writes and events of a transaction.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
     Inline { writes: Vec<KeyWrite>, events: Bytes },
     Staged(Staged),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CommitRequest {
     pub claim: Claim,
     /// Other holders that must still exist.
@@ -93,7 +93,7 @@ pub struct CommitRequest {
 }
 
 /// A commit for the manager to write. Sending it again continues the same wait.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Submission {
     pub commit: CommitRequest,
     /// The exclusive locks to take first, without a wait.
@@ -107,7 +107,7 @@ pub struct Submission {
 }
 
 /// A node that asks for what its [tail](crate::client::tail) lacks.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeState {
     pub client: u64,
     /// The sequence number of its last heartbeat, which knows nothing of the answer.
@@ -117,7 +117,7 @@ pub struct NodeState {
 }
 
 /// A request after which its node reads the newest state.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reading {
     pub reader: NodeState,
     pub locks: Option<DeferredLocks>,
@@ -126,7 +126,7 @@ pub struct Reading {
 
 /// Shared locks that travel with their holder's next request. That is answered with
 /// [`Reply::Conflict`] if they would have to wait, or if the catalog is newer than this version.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeferredLocks {
     pub claim: Claim,
     pub targets: Vec<Target>,
@@ -134,7 +134,7 @@ pub struct DeferredLocks {
 }
 
 /// The part of the tail after one timestamp and up to another.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Update {
     /// What is published. A long tail takes several updates to get there.
     pub snapshot: Snapshot,
@@ -148,7 +148,7 @@ pub struct Update {
 }
 
 /// What a commit does to the prepared branch of a name.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum BranchStep {
     /// The branch takes over the holder's locks.
     Prepare(Bytes),
@@ -157,7 +157,7 @@ pub enum BranchStep {
 }
 
 /// All that a node has open.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Heartbeat {
     pub client: u64,
     pub sequence: u64,
@@ -170,7 +170,7 @@ pub struct Heartbeat {
     pub cancelled: Vec<(u64, u64)>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Request {
     /// What is published. Nothing keeps that state readable.
     Published(Unused),
@@ -220,7 +220,7 @@ pub enum Request {
     },
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Reply {
     /// The request was not looked at.
     NotManager,

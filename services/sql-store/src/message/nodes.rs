@@ -12,7 +12,7 @@ use std::time::Duration;
 
 pub const SERVICE: &str = "sql-store-node";
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum NodeRequest {
     /// Answered with the number of the node's client.
     Identify,

@@ -78,6 +78,16 @@ pub fn sleep(time: Duration) -> Later<()> {
     world().sleep(time)
 }
 
+/// Computes for some time, and then lets the other tasks run.
+pub async fn work(time: Duration) {
+    let due = STATE.with_borrow_mut(|state| {
+        state.now += time;
+        Vec::from_iter(state.timers.extract_if(..=state.now, |_, _| true))
+    });
+    due.into_iter().flat_map(|(_, wakers)| wakers).for_each(Waker::wake);
+    tokio::task::yield_now().await;
+}
+
 impl ArcWake for Task {
     fn wake_by_ref(task: &Arc<Self>) {
         let _ = STATE.try_with(|state| state.borrow_mut().ready.push_back(Arc::clone(task)));

@@ -6,6 +6,7 @@ mod checker;
 mod clock;
 mod failover;
 mod faults;
+mod gathering;
 mod isolation;
 mod large;
 mod old_layouts;

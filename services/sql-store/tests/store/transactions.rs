@@ -130,6 +130,42 @@ fn deferred_locks_cost_no_call_and_abort_their_transaction_instead_of_waiting() 
 }
 
 #[test]
+fn a_statement_that_locks_and_reads_makes_one_call_and_sees_every_earlier_commit() {
+    run(async {
+        let metrics = Registry::default();
+        let store = Store::new(database(), None, Options::default(), &metrics);
+        let calls = || metric(&metrics, "underpin_sql_manager_calls_total");
+        let select = async |txn: &Transaction, value: &str| {
+            set(&store, "k", Some(value)).await;
+            let before = calls();
+            txn.begin_statement();
+            txn.lock_name(b"table", Shared, LONG).await.unwrap();
+            let found = get(txn, "k").await;
+            txn.check_locks().await.unwrap();
+            (found, calls() - before)
+        };
+        let (repeatable, committed) = (store.begin(RepeatableRead), store.begin(ReadCommitted));
+        assert_eq!(select(&repeatable, "1").await, (Some(b("1")), 1));
+        assert_eq!(select(&repeatable, "2").await, (Some(b("1")), 0));
+        assert_eq!(select(&committed, "3").await, (Some(b("3")), 1));
+        assert_eq!(select(&committed, "4").await, (Some(b("4")), 1));
+
+        // The answer to an earlier statement is too old.
+        for has_failed in [false, true] {
+            let txn = store.begin(RepeatableRead);
+            let savepoint = txn.begin_statement();
+            txn.lock_name(b"table", Shared, LONG).await.unwrap();
+            match has_failed {
+                true => txn.rollback_to(savepoint),
+                false => txn.check_locks().await.unwrap(),
+            }
+            set(&store, "k", Some(&has_failed.to_string())).await;
+            assert_eq!(get(&txn, "k").await, Some(b(has_failed.to_string())));
+        }
+    });
+}
+
+#[test]
 fn random_reads_writes_and_savepoints_agree_with_a_map() {
     [2_000, 64 << 20].into_iter().for_each(compare_with_a_map);
 }

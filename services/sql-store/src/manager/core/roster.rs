@@ -5,19 +5,13 @@
 //! over revokes the tickets of all nodes that did not report. Each takeover passes the record on to
 //! the next epoch. Restores do not, which revokes everything.
 
-use super::replaced;
-use crate::layout::{BUCKET, Field, TENURE, Tenure, Unused, fields};
+use crate::layout::{Unused, fields};
 use crate::message::Ticket;
-use crate::{Error, Result};
-use handle::db::{Bucket, Database, Transaction};
 
-/// Apart from the rows, since it describes the cluster and not its data.
-pub const ELECTIONS: Bucket = Bucket::system("_elections");
-const ROSTER: &str = "election/sql/roster";
 /// With more clients than this, all tickets are revoked instead.
 const CLIENTS_MAX: usize = 10_000;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Roster {
     epoch: u64,
     /// The oldest ticket that is valid, for the clients that are not listed.
@@ -29,20 +23,15 @@ pub struct Roster {
 fields!(Roster: epoch, floor, floors, unused);
 
 impl Roster {
-    /// Call this in the transaction that raises the epoch.
-    pub async fn inherit(txn: &Transaction, epoch: u64) -> Result<Roster> {
-        let stored = txn.get(&ELECTIONS, ROSTER).await?.and_then(|it| Roster::decode(it).ok());
-        let roster = match stored.filter(|stored| stored.epoch + 1 == epoch) {
+    /// The roster of a new epoch, given the one that is stored.
+    pub fn inherit(stored: Option<Roster>, epoch: u64) -> Roster {
+        match stored.filter(|stored| stored.epoch + 1 == epoch) {
             Some(stored) => Roster { epoch, ..stored },
-            None => Roster {
-                epoch,
-                floor: Ticket { epoch, serial: 0 },
-                floors: Vec::new(),
-                unused: Unused,
-            },
-        };
-        txn.set(&ELECTIONS, ROSTER, roster.encode());
-        Ok(roster)
+            None => {
+                let floor = Ticket { epoch, serial: 0 };
+                Roster { epoch, floor, floors: Vec::new(), unused: Unused }
+            }
+        }
     }
 
     pub fn is_valid(&self, client: u64, ticket: Ticket) -> bool {
@@ -63,19 +52,6 @@ impl Roster {
         if self.floors.len() > CLIENTS_MAX {
             (self.floor, self.floors) = (next, Vec::new());
         }
-    }
-
-    /// Succeeds only while its epoch is the newest.
-    pub async fn store(&self, db: &Database) -> Result<()> {
-        db.transact(|txn| async move {
-            let tenure = txn.get(&BUCKET, TENURE).await?.map(Tenure::decode).transpose()?;
-            tenure.filter(|tenure| tenure.epoch == self.epoch).ok_or_else(replaced)?;
-            // This read keeps an earlier attempt with an unknown outcome from landing later.
-            txn.get(&ELECTIONS, ROSTER).await?;
-            txn.set(&ELECTIONS, ROSTER, self.encode());
-            Ok::<(), Error>(())
-        })
-        .await
     }
 
     fn floor_of(&self, client: u64) -> Ticket {

@@ -4,22 +4,18 @@
 //! It also keeps some batches that the shards have, so that a node which asks seldom need not void
 //! its caches.
 
+use crate::Snapshot;
 use crate::layout::positions::Positions;
-use crate::layout::{BUCKET, Decoded, Field, KeyWrite, VERSION_BYTES, slots};
+use crate::layout::{self, Decoded, Field, KeyWrite, VERSION_BYTES};
 use crate::message::Update;
-use crate::{Result, Snapshot};
 use bytes::Bytes;
-use futures_util::future::try_join_all;
-use handle::db::{Database, Range};
 use std::collections::VecDeque;
 
 /// An update takes further batches until it has so many bytes.
 const UPDATE_BYTES: usize = 2 << 20;
-/// How many redo records are read at once.
-const PAGE_RECORDS: usize = 256;
-/// Reads wait for each other. With all slots at once, the last would always time out on a slow network.
-const SLOTS_AT_ONCE: usize = 8;
+const ENCODED_HERE: &str = "the manager has encoded these rows";
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RedoLog {
     batches: VecDeque<Redo>,
     /// It has every version with a later timestamp.
@@ -35,7 +31,7 @@ pub struct RedoLog {
 }
 
 /// The rows of one batch.
-#[derive(Clone)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Redo {
     pub timestamp: u64,
     pub rows: Bytes,
@@ -49,18 +45,18 @@ impl Redo {
         Redo { timestamp, bytes: encoded.len() + rows.len() * VERSION_BYTES, rows: encoded }
     }
 
-    pub fn decode(&self) -> Decoded<Vec<KeyWrite>> {
-        Vec::decode(self.rows.clone())
-    }
-
-    /// The same without the rows that the shards have.
-    fn unapplied(&self, applied: &Positions) -> Decoded<Option<Redo>> {
-        if self.timestamp <= applied.least() {
+    /// The rows of a record that the shards do not have, if there are any.
+    pub fn unapplied(timestamp: u64, rows: Bytes, applied: &Positions) -> Decoded<Option<Redo>> {
+        if timestamp <= applied.least() {
             return Ok(None);
         }
-        let mut rows = self.decode()?;
-        rows.retain(|(key, _)| applied.of(key) < self.timestamp);
-        Ok((!rows.is_empty()).then(|| Redo::new(self.timestamp, &rows)))
+        let mut rows = Vec::<KeyWrite>::decode(rows)?;
+        rows.retain(|(key, _)| applied.of(key) < timestamp);
+        Ok((!rows.is_empty()).then(|| Redo::new(timestamp, &rows)))
+    }
+
+    pub fn decode(&self) -> Vec<KeyWrite> {
+        Vec::decode(self.rows.clone()).expect(ENCODED_HERE)
     }
 }
 
@@ -77,27 +73,19 @@ impl RedoLog {
         }
     }
 
-    /// Reads the redo records. The slots must be fenced. Records and positions lie beyond what is
-    /// published only if the head or a slot was recovered from an older replica, and are given up.
-    pub async fn recover(db: &Database, published: u64, applied: &Positions) -> Result<RedoLog> {
-        let applied = applied.at_most(published);
-        let mut records = Vec::new();
-        for some in Vec::from_iter(slots::redo_ranges()).chunks(SLOTS_AT_ONCE) {
-            let reads =
-                some.iter().cloned().map(|(start, end)| read_slot(db, start, end, &applied));
-            records.extend(try_join_all(reads).await?.concat());
-        }
-        records.sort_unstable_by_key(|(timestamp, _)| *timestamp);
+    /// For shards that stand at these positions. `records` are the timestamps of the stored redo
+    /// records in ascending order, each with the rows that the shards may not have.
+    pub fn recovered(
+        published: u64,
+        applied: Positions,
+        records: Vec<(u64, Option<Redo>)>,
+    ) -> RedoLog {
         let mut log = RedoLog { attempted: applied.least(), applied, ..RedoLog::empty(published) };
         for (timestamp, redo) in records {
-            if timestamp > published {
-                db.delete(&BUCKET, slots::redo_key(timestamp)).await?;
-                continue;
-            }
             log.stored.push_back(timestamp);
             redo.into_iter().for_each(|redo| log.push(redo));
         }
-        Ok(log)
+        log
     }
 
     pub fn push(&mut self, redo: Redo) {
@@ -153,46 +141,41 @@ impl RedoLog {
 
     /// Takes the result of the applier's round. Of the rows that the shards have, it keeps those of
     /// the newest batches, up to a weight.
-    pub fn advance(&mut self, applied: &Positions, attempted: u64, kept: usize) -> Decoded<()> {
+    pub fn advance(&mut self, applied: &Positions, attempted: u64, kept: usize) {
         (self.applied, self.attempted) = (self.applied.max(applied), self.attempted.max(attempted));
         self.pending_bytes = self.between(self.attempted, u64::MAX).map(|redo| redo.bytes).sum();
         let (last, mut left) = (self.leaving(self.pending_bytes + kept), Vec::new());
         while let Some(redo) = self.batches.pop_front_if(|redo| redo.timestamp <= last) {
             self.complete_after = self.complete_after.max(redo.timestamp);
-            left.extend(redo.unapplied(&self.applied)?);
+            left.extend(
+                Redo::unapplied(redo.timestamp, redo.rows, &self.applied).expect(ENCODED_HERE),
+            );
         }
         left.into_iter().rev().for_each(|redo| self.batches.push_front(redo));
-        Ok(())
+    }
+
+    /// The weight of the versions up to a timestamp that the shards do not have.
+    pub fn unapplied_bytes(&self, until: u64) -> usize {
+        let weigh = |batch: &Redo| {
+            let rows = batch.decode().into_iter();
+            let rows = rows.filter(|(key, _)| self.applied.of(key) < batch.timestamp);
+            rows.map(|row| VERSION_BYTES + layout::size(&row)).sum::<usize>()
+        };
+        self.between(self.applied.least(), until).map(weigh).sum()
+    }
+
+    /// The timestamps of the stored redo records whose rows all shards have.
+    pub fn obsolete(&self) -> impl Iterator<Item = u64> {
+        let least = self.applied.least();
+        self.stored.iter().copied().take_while(move |timestamp| *timestamp <= least)
     }
 
     /// The newest version of each key with a prefix.
-    pub fn with_prefix(&self, prefix: &[u8]) -> Decoded<Vec<KeyWrite>> {
+    pub fn with_prefix(&self, prefix: &[u8]) -> Vec<KeyWrite> {
         let mut found = std::collections::BTreeMap::new();
         for redo in &self.batches {
-            found.extend(redo.decode()?.into_iter().filter(|(key, _)| key.starts_with(prefix)));
+            found.extend(redo.decode().into_iter().filter(|(key, _)| key.starts_with(prefix)));
         }
-        Ok(found.into_iter().collect())
-    }
-}
-
-/// The timestamps of a slot's records, each with the rows that the shards may not have.
-async fn read_slot(
-    db: &Database,
-    start: Bytes,
-    end: Bytes,
-    applied: &Positions,
-) -> Result<Vec<(u64, Option<Redo>)>> {
-    let (mut range, mut records) = (Range::between(start, end).limit(PAGE_RECORDS), Vec::new());
-    loop {
-        let page = db.range(&BUCKET, &range).await?;
-        let is_last = page.len() < PAGE_RECORDS;
-        for (key, rows) in page {
-            let timestamp = slots::redo_timestamp(&key)?;
-            records.push((timestamp, Redo { timestamp, rows, bytes: 0 }.unapplied(applied)?));
-            range = range.after(key);
-        }
-        if is_last {
-            return Ok(records);
-        }
+        found.into_iter().collect()
     }
 }

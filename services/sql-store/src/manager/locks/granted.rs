@@ -20,13 +20,13 @@ const LOCKS_PASSED_MAX: usize = 2_000;
 const LOCKS_IN_SWEEP: usize = 2_000;
 
 /// A holder with its session. Locks of one session never conflict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owner {
     pub holder: HolderId,
     pub session: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Granted {
     /// By mode.
     indexes: [Index; 2],
@@ -36,7 +36,7 @@ pub struct Granted {
     released: BTreeMap<HolderId, (Owner, LockSet)>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Index {
     points: BTreeSet<(Bytes, Owner)>,
     ranges: Intervals<Owner>,

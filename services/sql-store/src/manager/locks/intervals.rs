@@ -11,6 +11,7 @@ use bytes::Bytes;
 use std::cmp::Ordering;
 
 /// Ranges with values. No two have both the same start and the same value.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Intervals<T> {
     root: Tree<T>,
     insertions: u64,
@@ -18,6 +19,7 @@ pub struct Intervals<T> {
 
 type Tree<T> = Option<Box<Node<T>>>;
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Node<T> {
     range: KeyRange,
     value: T,

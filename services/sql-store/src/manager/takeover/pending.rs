@@ -1,37 +1,41 @@
 //! Finishes a large transaction of release 0.1, which had committed and was not applied yet. Its
 //! chunks are applied before any other commit, together with the head.
 
-use super::writer::{Failure, Replaced, Writer};
+use super::unfinished::Writer;
 use crate::layout::batch::{Batch, replaced_versions};
 use crate::layout::{self, BUCKET, FEED, FeedChunk, Field, Head, KeyWrite, Pending, Staged};
+use crate::manager::tenure::{self, Replaced};
+use crate::manager::writer::Failure;
 use bytes::Bytes;
 
 /// Applies the rest of a large transaction. It has committed, so there is no giving up.
-pub(super) async fn finish(writer: &mut Writer) -> Result<(), Replaced> {
+pub async fn finish(writer: &mut Writer<'_>) -> Result<(), Replaced> {
     while let Some(pending) = writer.head.pending.clone() {
         match apply_chunk(writer, pending).await {
             Ok(()) => {}
             Err(Failure::Replaced) => return Err(Replaced),
             Err(Failure::Refused(why)) => {
                 tracing::error!("a committed SQL transaction cannot be applied yet: {why}");
-                writer.manager.db.sleep(writer.manager.options.client_timeout).await;
+                writer.db.sleep(writer.options.client_timeout).await;
             }
         }
     }
     Ok(())
 }
 
-async fn apply_chunk(writer: &mut Writer, pending: Pending) -> Result<(), Failure> {
+async fn apply_chunk(writer: &mut Writer<'_>, pending: Pending) -> Result<(), Failure> {
     let Pending { holder, staged, next_chunk, time_ms, target } = pending;
     let Staged { write_chunks, event_chunks, .. } = staged;
     let mut batch = Batch::default();
     if next_chunk == write_chunks + event_chunks {
         let head = Head { applied: target, pending: None, ..writer.head.clone() };
-        return writer.write(batch, head).await.map(|()| writer.note_unknown_queues());
+        return writer.write(batch, head).await;
     }
     let key = layout::staged_key(holder, next_chunk);
-    let Some(chunk) = writer.manager.db.get(&BUCKET, &key).await?.map(|it| it.value) else {
-        writer.manager.confirm().await.map_err(|_| Failure::Replaced)?;
+    let Some(chunk) = writer.db.get(&BUCKET, &key).await?.map(|it| it.value) else {
+        if tenure::is_own(writer.db, writer.head.epoch).await != Ok(true) {
+            return Err(Failure::Replaced);
+        }
         return Err(Failure::Refused(format!("its chunk {next_chunk} is missing")));
     };
     if let Some(index) = next_chunk.checked_sub(write_chunks) {
@@ -48,12 +52,12 @@ async fn apply_chunk(writer: &mut Writer, pending: Pending) -> Result<(), Failur
 
 /// Splits rows into pieces whose replaced versions fit a write. Usually that is one piece.
 async fn apply_all_but_last_piece(
-    writer: &mut Writer,
+    writer: &mut Writer<'_>,
     mut rows: &[KeyWrite],
 ) -> Result<Batch, Failure> {
     loop {
-        let (manager, mut batch) = (&writer.manager, Batch::default());
-        let stored = replaced_versions(&manager.db, &manager.options, rows).await?;
+        let mut batch = Batch::default();
+        let stored = replaced_versions(writer.db, writer.options, rows).await?;
         let piece = rows.split_off(..stored.len()).unwrap_or_default();
         batch.add_rows(piece, stored, writer.head.applied.timestamp + 1)?;
         if rows.is_empty() {

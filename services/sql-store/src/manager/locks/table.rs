@@ -14,10 +14,10 @@ use crate::message::{LockOutcome, OnConflict, SessionId};
 use crate::{Direction, Mode};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A listing passes at most this many of the locks and requests that a request waits for.
+/// A search passes at most this many of the locks and requests that a request waits for.
 const BLOCKERS_PASSED_MAX: usize = 100;
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LockTable {
     pub granted: Granted,
     /// In order of arrival at their current target. A holder has at most one.
@@ -26,6 +26,7 @@ pub struct LockTable {
     ended: Vec<(HolderId, LockOutcome)>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Waiter {
     owner: Owner,
     number: u64,
@@ -122,6 +123,20 @@ impl LockTable {
         let mut awaited = self.queue.iter().flat_map(|waiter| &waiter.targets);
         self.granted.blockers(owner, target, Mode::Exclusive).next().is_none()
             && !awaited.any(|other| other.overlaps(target))
+    }
+
+    /// Whether a queued request waits for something that a holder has locked.
+    pub fn is_awaited(&self, holder: HolderId) -> bool {
+        let wants =
+            |it: &Waiter| self.granted.of(holder).is_some_and(|held| held.overlaps(&it.targets[0]));
+        self.queue.iter().any(wants)
+    }
+
+    /// Some of the holders whose locks a holder's queued request waits for.
+    pub fn holders_before(&self, holder: HolderId) -> impl Iterator<Item = HolderId> {
+        let waiter = self.queue.iter().rfind(|waiter| waiter.owner.holder == holder).into_iter();
+        let owners = waiter.flat_map(|it| self.granted.blockers(it.owner, &it.targets[0], it.mode));
+        owners.take(BLOCKERS_PASSED_MAX).map(|owner| owner.holder)
     }
 
     pub fn has_waiter(&self, session: SessionId) -> bool {

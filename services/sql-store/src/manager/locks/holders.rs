@@ -1,31 +1,35 @@
 //! The nodes that the manager knows, their holders, and the calls that wait for a lock.
 
 use super::granted::Owner;
-use super::inherited::{LOCK_BYTES_MAX, StoredLocks};
-use super::locks::LockTable;
-use super::spilled::{Outlines, Wanted};
+use super::outlines::{Answers, Outlines, Wanted};
+use super::table::LockTable;
 use crate::Mode;
-use crate::layout::HolderId;
+use crate::layout::{HolderId, fields};
 use crate::lock::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::lock::spilled::Outline;
-use crate::lock::{Target, branch};
+use crate::lock::{Locks, Target, branch};
 use crate::message::nodes::{Report, Reported};
 use crate::message::{
     BranchStep, Claim, Heartbeat, LockOutcome, LockRequest, NodeState, SessionId, Ticket,
 };
 use base::KeyRange;
 use bytes::Bytes;
-use kit::metrics::Gauge;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// The bounds of a listing.
 const LISTED_HOLDERS_MAX: usize = 10_000;
 const LISTED_LOCKS_MAX: usize = 1_000;
 const LISTED_BLOCKERS_MAX: usize = 16;
 const LISTED_BYTES_MAX: usize = 4 << 20;
+/// Stored locks must fit into one value. Those on single keys are spilled long before.
+const STORED_BYTES_MAX: usize = 3 << 20;
 
+/// Names a call to the manager until it is answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CallId(pub u64);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Holders {
     epoch: u64,
     tickets_issued: u64,
@@ -38,8 +42,19 @@ pub struct Holders {
     /// The owners of the locks of prepared branches. They belong to no node, and never expire.
     /// Each has the time at which this manager learned of it.
     branches: BTreeMap<Bytes, (Owner, Duration)>,
-    waiting: Gauge,
+    /// The calls whose wait for a lock has ended.
+    woken: VecDeque<(CallId, LockOutcome)>,
 }
+
+/// What the manager knew of a holder when it committed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct StoredLocks {
+    pub claim: Claim,
+    pub locks: Locks,
+    pub outline: Option<Outline>,
+}
+
+fields!(StoredLocks: claim, locks, outline);
 
 /// Whether a holder may commit.
 pub enum Admission {
@@ -50,10 +65,13 @@ pub enum Admission {
     Postponed,
     /// A lock that it requires is lost.
     Lost,
+    /// An earlier copy of the request has failed for this reason, perhaps between two calls.
+    Failed(Bytes),
     /// It is gone, so it has lost its locks or has committed before.
     Unknown,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Holder {
     ticket: Ticket,
     session: u64,
@@ -66,10 +84,13 @@ struct Holder {
     /// The greatest number of a request or a spill that has arrived.
     last_number: u64,
     phase: Phase,
-    waiting: Option<oneshot::Sender<LockOutcome>>,
+    /// Why its commit could not be written.
+    failure: Option<Bytes>,
+    /// The call that learns how its queued request ends.
+    waiting: Option<CallId>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Phase {
     Open,
     /// Its commit is being written, and only the end of that may drop it.
@@ -78,7 +99,7 @@ enum Phase {
     Failed,
 }
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Client {
     heard_at: Duration,
     heartbeat: u64,
@@ -93,8 +114,8 @@ struct Client {
 }
 
 impl Holders {
-    pub fn new(epoch: u64, waiting: Gauge) -> Holders {
-        let (table, outlines, holders, clients, committing, branches) = Default::default();
+    pub fn new(epoch: u64) -> Holders {
+        let (table, outlines, holders, clients, committing, branches, woken) = Default::default();
         Holders {
             epoch,
             tickets_issued: 0,
@@ -104,8 +125,12 @@ impl Holders {
             clients,
             committing,
             branches,
-            waiting,
+            woken,
         }
+    }
+
+    pub fn epoch(&self) -> u64 {
+        self.epoch
     }
 
     /// The ticket of the claim's holder, which is created if the claim has no ticket yet. Returns
@@ -146,7 +171,7 @@ impl Holders {
 
     /// The locks of a committing holder, unless they are too many for a record.
     pub fn locks_to_store(&self, claim: Claim) -> Option<StoredLocks> {
-        let mut bytes_left = LOCK_BYTES_MAX;
+        let mut bytes_left = STORED_BYTES_MAX;
         let held = self.table.granted.of(claim.holder).into_iter().flat_map(|it| it.iter());
         let locks = held.map(|(target, mode)| {
             bytes_left = bytes_left.checked_sub(target.size())?;
@@ -188,10 +213,10 @@ impl Holders {
     pub fn lease(&mut self, claim: &Claim, outline: Outline, range: KeyRange) -> LockOutcome {
         let (owner, target) =
             (Owner { holder: claim.holder, session: claim.session }, Target::Range(range));
-        let targets = std::slice::from_ref(&target);
+        let targets = std::slice::from_ref(&target).into();
         let wanted =
             Wanted { session: owner.session_id(), targets, mode: Mode::Exclusive, backward: false };
-        if !self.table.is_uncontended(owner, &target) || !self.outlines.suspects(wanted).is_empty()
+        if !self.table.is_uncontended(owner, &target) || !self.outlines.suspects(&wanted).is_empty()
         {
             return LockOutcome::Refused;
         }
@@ -202,16 +227,17 @@ impl Holders {
         }
     }
 
-    /// Puts spilled locks of a holder back into the table, and returns the keys that are new there.
-    pub fn unspill(&mut self, id: HolderId, locks: Vec<(Bytes, Mode)>) -> Vec<(HolderId, Bytes)> {
-        let (owner, granted) =
-            (Owner { holder: id, session: self.holders[&id].session }, &mut self.table.granted);
-        let mut added = Vec::new();
-        for (point, mode) in locks {
-            let target = Target::Point(point.clone());
-            let is_new = !granted.of(id).is_some_and(|held| held.overlaps(&target));
-            added.extend(is_new.then_some((id, point)));
-            granted.add(owner, target, mode);
+    /// Puts spilled locks back into the table, and returns the keys that are new there.
+    pub fn unspill(&mut self, answers: Answers) -> Vec<(HolderId, Bytes)> {
+        let (granted, mut added) = (&mut self.table.granted, Vec::new());
+        for ((id, _), locks) in answers {
+            let owner = Owner { holder: id, session: self.holders[&id].session };
+            for (point, mode) in locks {
+                let target = Target::Point(point.clone());
+                let is_new = !granted.of(id).is_some_and(|held| held.overlaps(&target));
+                added.extend(is_new.then_some((id, point)));
+                granted.add(owner, target, mode);
+            }
         }
         added
     }
@@ -258,26 +284,43 @@ impl Holders {
         self.holders.contains_key(&holder)
     }
 
-    /// Takes the request of an admitted holder. If it has to wait, the receiver gets its outcome.
-    pub fn lock(
-        &mut self,
-        request: LockRequest,
-        now: Duration,
-    ) -> (LockOutcome, oneshot::Receiver<LockOutcome>) {
+    /// Takes the request of an admitted holder. If it has to wait, its call is woken with the outcome.
+    pub fn lock(&mut self, request: LockRequest, call: CallId, now: Duration) -> LockOutcome {
         let LockRequest { claim, number, targets, mode, on_conflict, .. } = request;
         let owner = Owner { holder: claim.holder, session: claim.session };
         let outcome = self.table.acquire(owner, number, targets, mode, on_conflict);
-        let (sender, receiver) = oneshot::channel();
         let holder = self.holders.get_mut(&claim.holder).expect("it is admitted");
         holder.last_number = holder.last_number.max(number);
         if outcome == LockOutcome::Waiting {
-            holder.waiting = Some(sender);
+            let earlier = holder.waiting.replace(call);
+            self.woken.extend(earlier.map(|earlier| (earlier, LockOutcome::Waiting)));
             if holder.request.0 < number {
                 holder.request = (number, now);
             }
         }
         self.wake();
-        (outcome, receiver)
+        outcome
+    }
+
+    /// The next call whose wait has ended. With `Waiting`, it must ask again.
+    pub fn next_woken(&mut self) -> Option<(CallId, LockOutcome)> {
+        self.woken.pop_front()
+    }
+
+    /// The number of requests that wait.
+    pub fn waiting(&self) -> usize {
+        self.table.waiting()
+    }
+
+    /// Whether a request waits for something that a holder has locked.
+    pub fn is_awaited(&self, holder: HolderId) -> bool {
+        self.table.is_awaited(holder)
+    }
+
+    /// Whether a holder's request waits for a lock of one that is committing.
+    pub fn awaits_commit(&self, holder: HolderId) -> bool {
+        let commits = |id| self.holders.get(&id).is_some_and(|it| it.phase == Phase::Committing);
+        self.table.holders_before(holder).any(commits)
     }
 
     /// Takes a request out of the queue, and returns whether it was there.
@@ -312,7 +355,11 @@ impl Holders {
     ) -> Admission {
         let session = (claim.holder.client, claim.session);
         match self.holders.get(&claim.holder).filter(|_| self.is_valid(claim)).map(|it| it.phase) {
-            None | Some(Phase::Failed) => return Admission::Unknown,
+            None => return Admission::Unknown,
+            Some(Phase::Failed) => {
+                let failure = self.holders[&claim.holder].failure.clone();
+                return failure.map_or(Admission::Unknown, Admission::Failed);
+            }
             Some(Phase::Committing) => return Admission::UnderWay,
             Some(Phase::Open) => {}
         }
@@ -334,8 +381,9 @@ impl Holders {
         }
     }
 
-    pub fn fail_commit(&mut self, id: HolderId) {
+    pub fn fail_commit(&mut self, id: HolderId, why: Bytes) {
         self.change_phase(id, Phase::Committing, Phase::Failed);
+        self.holders.entry(id).and_modify(|holder| holder.failure = Some(why));
     }
 
     /// Releases the locks of a holder that has committed, or hands them to its prepared branch.
@@ -371,7 +419,8 @@ impl Holders {
     }
 
     fn remove(&mut self, id: HolderId) {
-        self.holders.remove(&id);
+        let waiting = self.holders.remove(&id).and_then(|holder| holder.waiting);
+        self.woken.extend(waiting.map(|call| (call, LockOutcome::Waiting)));
         self.outlines.remove(id);
         self.table.release(id);
         self.wake();
@@ -391,7 +440,7 @@ impl Holders {
         }
     }
 
-    pub fn restore_branch(&mut self, name: Bytes, locks: crate::lock::Locks, now: Duration) {
+    pub fn restore_branch(&mut self, name: Bytes, locks: Locks, now: Duration) {
         let owner = self.new_branch(name, now);
         locks.into_iter().for_each(|(target, mode)| self.table.granted.add(owner, target, mode));
     }
@@ -540,6 +589,7 @@ impl Holders {
             request: (0, created_at),
             last_number: 0,
             phase: Phase::Open,
+            failure: None,
             waiting: None,
         }
     }
@@ -556,11 +606,10 @@ impl Holders {
     }
 
     fn wake(&mut self) {
-        self.waiting.set(self.table.waiting() as u64);
         for (id, outcome) in self.table.take_ended() {
             let waiting = self.holders.get_mut(&id).and_then(|holder| holder.waiting.take());
             // A caller that is gone learns the outcome when it sends its request again.
-            let _ = waiting.map(|waiting| waiting.send(outcome));
+            self.woken.extend(waiting.map(|call| (call, outcome)));
         }
     }
 }

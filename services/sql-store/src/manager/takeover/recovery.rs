@@ -3,12 +3,20 @@
 //! Writing every slot again fences the batches that are still under way. The same write advances
 //! the head over those that are committed. Those that 0.2 left behind a gap are rolled back.
 
-use super::replaced;
+use crate::layout::positions::Positions;
 use crate::layout::slots::{self, Recovered, Slot, Traces};
 use crate::layout::{self, BUCKET, Field, HEAD, Head, TENURE, Tenure};
+use crate::manager::core::{Redo, RedoLog};
+use crate::manager::tenure::replaced;
 use crate::{Error, Result};
 use bytes::Bytes;
-use handle::db::{Database, Transaction, Version};
+use futures_util::future::try_join_all;
+use handle::db::{Database, Range, Transaction, Version};
+
+/// How many redo records are read at once.
+const PAGE_RECORDS: usize = 256;
+/// Reads wait for each other. With all slots at once, the last would always time out on a slow network.
+const SLOTS_AT_ONCE: usize = 8;
 
 /// Returns the head after all committed batches. Call it after raising the epoch.
 pub async fn recover(db: &Database, epoch: u64) -> Result<Head> {
@@ -25,6 +33,43 @@ pub async fn versions(db: &Database, epoch: u64) -> Result<Vec<Version>> {
     let mut found = db.get_many(&BUCKET, slots::keys().chain([TENURE.into()])).await?;
     check_epoch(found.pop().flatten().map(|it| it.value), epoch)?;
     found.into_iter().map(|slot| slot.map(|it| it.version).ok_or_else(|| missing("slot"))).collect()
+}
+
+/// Reads the redo records. The slots must be fenced. Records and positions lie beyond what is
+/// published only if the head or a slot was recovered from an older replica, and are given up.
+pub async fn redo_log(db: &Database, published: u64, applied: &Positions) -> Result<RedoLog> {
+    let (applied, mut records) = (applied.at_most(published), Vec::new());
+    for some in Vec::from_iter(slots::redo_ranges()).chunks(SLOTS_AT_ONCE) {
+        let reads = some.iter().cloned().map(|(start, end)| read_slot(db, start, end, &applied));
+        records.extend(try_join_all(reads).await?.concat());
+    }
+    records.sort_unstable_by_key(|(timestamp, _)| *timestamp);
+    for (timestamp, _) in records.split_off(records.partition_point(|it| it.0 <= published)) {
+        db.delete(&BUCKET, slots::redo_key(timestamp)).await?;
+    }
+    Ok(RedoLog::recovered(published, applied, records))
+}
+
+/// The timestamps of a slot's records, each with the rows that the shards may not have.
+async fn read_slot(
+    db: &Database,
+    start: Bytes,
+    end: Bytes,
+    applied: &Positions,
+) -> Result<Vec<(u64, Option<Redo>)>> {
+    let (mut range, mut records) = (Range::between(start, end).limit(PAGE_RECORDS), Vec::new());
+    loop {
+        let page = db.range(&BUCKET, &range).await?;
+        let is_last = page.len() < PAGE_RECORDS;
+        for (key, rows) in page {
+            let timestamp = slots::redo_timestamp(&key)?;
+            records.push((timestamp, Redo::unapplied(timestamp, rows, applied)?));
+            range = range.after(key);
+        }
+        if is_last {
+            return Ok(records);
+        }
+    }
 }
 
 async fn fence_all(txn: Transaction, epoch: u64) -> Result<(Head, Vec<Slot>)> {

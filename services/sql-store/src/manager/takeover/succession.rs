@@ -5,17 +5,11 @@
 //! lease of zero. A promise counts only for the very next epoch, so one that is lost or comes late
 //! merely makes the wait longer.
 
-use super::Manager;
 use crate::Options;
 use handle::db::{Database, Error, Transaction};
 use std::time::Duration;
 
 const PROMISE: &str = "election/sql/promise";
-
-/// The lease that a manager uses.
-pub fn lease(options: &Options) -> Duration {
-    options.lease * 3 / 10
-}
 
 /// When the manager before `epoch` is certain to be silent. Call it after raising the epoch.
 pub async fn predecessor_ends(db: &Database, options: &Options, epoch: u64) -> Duration {
@@ -26,26 +20,23 @@ pub async fn predecessor_ends(db: &Database, options: &Options, epoch: u64) -> D
     fenced_at + promised.map_or(options.lease, |(_, lease)| lease.min(options.lease)) * 11 / 10
 }
 
-impl Manager {
-    /// Call it once no earlier manager answers any more.
-    pub(super) fn announce_lease(&self) {
-        let (db, promise) = (self.db.clone(), encode(self.epoch, lease(&self.options)));
-        self.db.spawn(async move { db.set(&kit::role::BUCKET, PROMISE, promise).await });
-    }
+/// Call it once no earlier manager answers any more.
+pub fn announce_lease(db: &Database, options: &Options, epoch: u64) {
+    let (own, promise) = (db.clone(), encode(epoch, options.promised_lease()));
+    db.spawn(async move { own.set(&kit::role::BUCKET, PROMISE, promise).await });
+}
 
-    /// Stops, and tells the successor that it need not wait.
-    pub async fn retire(&self) {
-        self.stop.set();
-        let (bucket, own) = (&kit::role::BUCKET, &encode(self.epoch, lease(&self.options)));
-        let shorten = |txn: Transaction| async move {
-            // A manager that has lost its role must not overwrite its successor's promise.
-            if txn.get(bucket, PROMISE).await?.is_some_and(|stored| stored == *own) {
-                txn.set(bucket, PROMISE, encode(self.epoch, Duration::ZERO));
-            }
-            Ok::<_, Error>(())
-        };
-        self.db.within(self.options.tick() / 2, self.db.transact(shorten)).await;
-    }
+/// Tells the successor of a manager that has stopped that it need not wait.
+pub async fn announce_end(db: &Database, options: &Options, epoch: u64) {
+    let (bucket, own) = (&kit::role::BUCKET, &encode(epoch, options.promised_lease()));
+    let shorten = |txn: Transaction| async move {
+        // A manager that has lost its role must not overwrite its successor's promise.
+        if txn.get(bucket, PROMISE).await?.is_some_and(|stored| stored == *own) {
+            txn.set(bucket, PROMISE, encode(epoch, Duration::ZERO));
+        }
+        Ok::<_, Error>(())
+    };
+    db.within(options.tick() / 2, db.transact(shorten)).await;
 }
 
 fn encode(epoch: u64, lease: Duration) -> Vec<u8> {
