@@ -71,8 +71,7 @@ fn check(transactions: Transactions, faults: u8) {
         panic!("nothing can happen after {:#?}", path.into_actions());
     }
     checker.assert_properties();
-    eprintln!("STATES {transactions:?} {faults} {}", checker.unique_state_count());
-    assert!(checker.unique_state_count() > 100, "{}", checker.unique_state_count());
+    assert!(checker.unique_state_count() > 1_000, "{}", checker.unique_state_count());
 }
 
 #[test]
@@ -88,11 +87,15 @@ fn a_large_commit_beside_a_small_one_is_right_after_any_fault() {
 }
 
 #[test]
+fn two_large_commits_are_right_after_any_fault() {
+    check(&[(0, Large), (1, Large)], 1);
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_three_commits_are_right_after_any_fault() {
     check(&[(0, Small), (0, Small), (1, Small)], 1);
     check(&[(0, Large), (1, Small), (1, Small)], 1);
-    check(&[(0, Large), (1, Large), (0, Small)], 1);
 }
 
 #[test]

@@ -24,7 +24,8 @@ pub struct Transaction {
     pub phase: Phase,
     /// The call that has no answer yet, and the number of its manager.
     pub call: Option<(CallId, usize)>,
-    calls_sent: u64,
+    /// The lock table may still name such a call after its answer, so each needs a new id.
+    lock_calls: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -45,12 +46,12 @@ impl Transaction {
         let holder = HolderId { client: number as u64 + 1, number: 0 };
         let claim = Claim { holder, session: 0, label: 0, ticket: None };
         let key = vec![b'a' + key].into();
-        Transaction { claim, key, size, phase: Phase::Locking, call: None, calls_sent: 0 }
+        Transaction { claim, key, size, phase: Phase::Locking, call: None, lock_calls: 0 }
     }
 
     pub fn send(&mut self, manager: usize) -> (CallId, Request) {
-        self.calls_sent += 1;
-        let (id, claim) = (CallId(self.claim.holder.client << 8 | self.calls_sent), self.claim);
+        self.lock_calls = if self.phase == Phase::Locking { self.lock_calls + 1 } else { 0 };
+        let (id, claim) = (CallId(self.claim.holder.client << 8 | self.lock_calls), self.claim);
         self.call = Some((id, manager));
         let request = match self.phase {
             Phase::Locking => Request::Lock(LockRequest {
@@ -90,7 +91,7 @@ impl Transaction {
             (phase, reply) => panic!("{reply:?} answers {phase:?}"),
         };
         if let Phase::Ended(_) = self.phase {
-            (self.claim.ticket, self.calls_sent) = (None, 0);
+            self.claim.ticket = None;
         }
     }
 
