@@ -145,6 +145,8 @@ sql runs four of sysbench's workloads on one table.
 
   --rows N            of the table                                      [100000]
   --shards N          that hold its rows; with 1, nothing is split      [16]
+  --statements KIND   prepared, or text as most drivers send them       [prepared]
+  --cache MIB         of each server; 128 holds a tenth of 6000000 rows [512]
   --nodes N           of Underpin                                       [3]
   --connections N     spread over the nodes                             [32]
   --seconds N         measured seconds of each turn                     [10]

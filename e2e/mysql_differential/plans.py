@@ -2,7 +2,8 @@
 
 Each round makes skewed tables with random indexes. Generated queries, prepared statements and
 writes then run on MySQL 8.4, and on Underpin with the flags of optimizer_switch all on, all off and
-set at random. The second half of a round runs in a transaction that has written to the tables.
+set at random. Each runs with several sets of values, so that plans are reused. The second half of a
+round runs in a transaction that has written to the tables.
 """
 
 import argparse
@@ -58,8 +59,7 @@ class Comparison:
             elif number % 10 == 4:
                 self.prepared_query()
             else:
-                shape, template = self.generator.query()
-                self.query(shape, self.filled(template))
+                self.query(*self.generator.query())
 
     def load(self):
         self.place = f"the tables of round {self.seed}"
@@ -104,11 +104,15 @@ class Comparison:
     def filled(self, template):
         return HOLE.sub(lambda hole: self.value(hole[1]), template)
 
-    def query(self, shape, text):
-        def run(connection, text):
-            return [normal(text, servers.run(connection, text))]
+    def query(self, shape, template):
+        """The text that is compared comes after others that differ from it only in their values."""
+        earlier = [self.filled(template) for _ in range(2 if HOLE.search(template) else 0)]
 
-        self.compare(shape, text, run)
+        def run(connection, text):
+            return [normal(each, servers.run(connection, each)) for each in [*earlier, text]]
+
+        note = "".join(f"\n  after {text}" for text in earlier)
+        self.compare(shape, self.filled(template), run, note)
 
     def prepared_query(self):
         """One statement runs with several sets of parameters, so that plans are reused."""
@@ -125,14 +129,17 @@ class Comparison:
 
     def write(self, is_in_transaction):
         table, template = self.generator.write()
+        earlier = self.filled(template)
 
         def run(connection, text):
-            must(connection, "SAVEPOINT before_write" if is_in_transaction else "BEGIN")
-            answers = [servers.run(connection, each) for each in (text, CHECKSUM + table)]
-            must(connection, "ROLLBACK TO before_write" if is_in_transaction else "ROLLBACK")
+            answers = []
+            for write in (earlier, text):
+                must(connection, "SAVEPOINT before_write" if is_in_transaction else "BEGIN")
+                answers += [servers.run(connection, each) for each in (write, CHECKSUM + table)]
+                must(connection, "ROLLBACK TO before_write" if is_in_transaction else "ROLLBACK")
             return answers
 
-        self.compare("write", self.filled(template), run)
+        self.compare("write", self.filled(template), run, f"\n  after {earlier}")
 
     def compare(self, shape, text, run, note=""):
         choices = [FLAGS, [], [flag for flag in FLAGS if self.random.random() < 0.5]]
@@ -189,7 +196,7 @@ class Comparison:
         if not differs(text):
             print(f"  with {', '.join(flags)}; it does not repeat, or MySQL refuses it", flush=True)
             return
-        text = shrink(text, differs) if not note else text
+        text = shrink(text, differs) if "-- with" not in note else text
         print(f"  reduced to: {text}")
         if differs(text, []):
             print("  also with all flags off")

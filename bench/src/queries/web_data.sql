@@ -34,6 +34,10 @@ CREATE TABLE tasks (
   id BIGINT PRIMARY KEY, queue VARCHAR(20) NOT NULL, state VARCHAR(10) NOT NULL, priority INT NOT NULL,
   run_at DATETIME NOT NULL, KEY (state, priority, run_at), KEY (queue, run_at));
 
+CREATE TABLE documents (
+  id INT PRIMARY KEY, user_id BIGINT NOT NULL, meta JSON NOT NULL, ref VARCHAR(20) AS (meta->>'$.ref'),
+  KEY (user_id), KEY (ref), KEY ((CAST(meta->>'$.code' AS CHAR(20)) COLLATE utf8mb4_bin)));
+
 CREATE TABLE wp_posts (
   ID BIGINT UNSIGNED PRIMARY KEY, post_author BIGINT UNSIGNED NOT NULL, post_date DATETIME NOT NULL,
   post_title TEXT NOT NULL, post_content LONGTEXT NOT NULL, post_status VARCHAR(20) NOT NULL,
@@ -123,6 +127,12 @@ SELECT n, ELT(1 + CRC32(n * 103) % 6, 'default', 'default', 'default', 'mail', '
   TIMESTAMP '2026-01-01 00:00:00' - INTERVAL {400} - n MINUTE
 FROM {batch};
 
+-- rows: {100}
+INSERT INTO documents (id, user_id, meta)
+SELECT n, 1 + CRC32(n * 139) % {300},
+  JSON_OBJECT('ref', CONCAT('r', n), 'code', CONCAT('c', n), 'tags', JSON_ARRAY(n % 10, 10 + n % 7))
+FROM {batch};
+
 -- rows: {200}
 INSERT INTO wp_posts
 SELECT n, IF(n % 3, 1, 2 + CRC32(n * 109) % 50), TIMESTAMP '2026-01-01 00:00:00' - INTERVAL ({200} - n) * 3 HOUR,
@@ -151,5 +161,5 @@ INSERT INTO wp_term_relationships
 SELECT (n + 1) DIV 2, IF(n % 2, IF(CRC32(n * 127) % 2, 1, 2 + CRC32(n * 131) % 19), 21 + CRC32(n * 137) % 280)
 FROM {batch};
 
-ANALYZE TABLE tenants, users, events, old_events, products, purchases, purchase_lines, tasks, wp_posts,
-  wp_postmeta, wp_terms, wp_term_taxonomy, wp_term_relationships;
+ANALYZE TABLE tenants, users, events, old_events, products, purchases, purchase_lines, tasks, documents,
+  wp_posts, wp_postmeta, wp_terms, wp_term_taxonomy, wp_term_relationships;

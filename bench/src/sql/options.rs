@@ -3,6 +3,9 @@
 use super::large::Kind;
 use crate::options::{Timed, list, number, numbers, pairs};
 
+/// InnoDB rounds the size of its buffer pool up to this.
+const POOL_STEP_MIB: usize = 128;
+
 /// The options of `sql`.
 #[derive(Clone, Debug)]
 pub struct Sysbench {
@@ -16,21 +19,41 @@ pub struct Sysbench {
     pub connections: usize,
     /// Those of Underpin.
     pub nodes: usize,
+    /// Whether the statements are sent as text, and not prepared.
+    pub as_text: bool,
+    /// The MiB that all caches of a server have together, if they need not hold the table.
+    pub cache_mib: Option<usize>,
 }
 
 impl Sysbench {
     /// Reads the words after `sql`.
     pub fn parse(words: &[String]) -> Result<Sysbench, String> {
         let timed = Timed::new("sql", 10, 3);
-        let mut found = Sysbench { timed, rows: 100_000, shards: 16, connections: 32, nodes: 3 };
+        let mut found = Sysbench {
+            timed,
+            rows: 100_000,
+            shards: 16,
+            connections: 32,
+            nodes: 3,
+            as_text: false,
+            cache_mib: None,
+        };
         for (flag, value) in pairs(words)? {
             match flag {
                 "--rows" => found.rows = number(flag, value)?,
                 "--nodes" => found.nodes = number(flag, value)?,
                 "--shards" => found.shards = number(flag, value)?,
+                "--cache" => found.cache_mib = Some(number(flag, value)?),
+                "--statements" if matches!(value, "prepared" | "text") => {
+                    found.as_text = value == "text";
+                }
+                "--statements" => return Err(format!("{flag} {value}: expected prepared or text")),
                 "--connections" => found.connections = number(flag, value)?,
                 _ => found.timed.take(flag, value)?,
             }
+        }
+        if let Some(mib) = found.cache_mib.filter(|mib| !mib.is_multiple_of(POOL_STEP_MIB)) {
+            return Err(format!("--cache {mib}: InnoDB needs a multiple of {POOL_STEP_MIB} MiB"));
         }
         match found.shards <= found.rows {
             true => Ok(found),

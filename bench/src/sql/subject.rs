@@ -119,14 +119,29 @@ impl Subject {
 }
 
 impl Comparison {
-    /// Starts all servers.
-    pub fn start(nodes: u16) -> io::Result<Comparison> {
+    /// Starts all servers. With `cache_mib`, the caches of each have so many MiB together.
+    pub fn start(nodes: u16, cache_mib: Option<usize>) -> io::Result<Comparison> {
+        let settings = cache_mib.map_or(CACHE.to_owned(), caches);
         let (ours, galera, mysql) =
-            (SqlServers::start_with(nodes, CACHE), Galera::start(), MySql::start(1));
+            (SqlServers::start_with(nodes, &settings), Galera::start(), MySql::start(1));
         let subjects =
             [Subject::underpin(&ours)?, Subject::galera(&galera)?, Subject::mysql(&mysql)?];
+        if let Some(mib) = cache_mib {
+            let resize = format!("SET GLOBAL innodb_buffer_pool_size = {}", mib << 20);
+            let mut ports = subjects[1..].iter().flat_map(|subject| &subject.ports);
+            ports.try_for_each(|port| execute(&mut connect(*port), &resize))?;
+        }
         Ok(Comparison { ours, subjects, _peers: (galera, mysql) })
     }
+}
+
+/// Underpin's settings for so many MiB of caches, in the proportions of its defaults.
+fn caches(mib: usize) -> String {
+    let (rows, blocks) = ((mib << 20) / 3, (mib << 20) / 6);
+    format!(
+        "\n[storage]\nrow_cache_bytes = {rows}\nblock_cache_bytes = {blocks}\n\
+         [sql]\nrow_cache_bytes = {rows}\nrange_cache_bytes = {blocks}\n"
+    )
 }
 
 /// Measures the three subjects, given by their places, in each round. They take turns at going first.

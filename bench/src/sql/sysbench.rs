@@ -14,8 +14,9 @@ use underpin_e2e::mysql::MySql;
 use underpin_e2e::sql::SqlServers;
 
 /// Each with whether it has only one client.
-const WORKLOADS: [(&str, bool); 5] = [
+const WORKLOADS: [(&str, bool); 6] = [
     ("oltp_point_select", false),
+    ("oltp_point_select", true),
     ("oltp_update_index", false),
     ("oltp_update_index", true),
     ("oltp_read_write", false),
@@ -32,9 +33,9 @@ struct Speed {
 
 /// Measures, and writes the table.
 pub fn run(options: &Options) -> io::Result<()> {
-    let Options { timed, rows, shards: parts, connections, nodes } = options;
+    let Options { timed, rows, shards: parts, connections, nodes, as_text, cache_mib } = options;
     let (folder, comparison) =
-        (run::folder(&timed.out, &timed.name)?, Comparison::start(*nodes as u16)?);
+        (run::folder(&timed.out, &timed.name)?, Comparison::start(*nodes as u16, *cache_mib)?);
     let Comparison { ours, subjects, .. } = &comparison;
     load(ours, subjects, options)?;
     let line = |(workload, is_alone): (&str, bool)| -> io::Result<String> {
@@ -46,10 +47,13 @@ pub fn run(options: &Options) -> io::Result<()> {
         Ok(line)
     };
     let lines: String = shards::expect_writes(ours, || WORKLOADS.into_iter().map(line).collect())?;
+    let (form, cache_mib) =
+        (if *as_text { "sent as text" } else { "prepared" }, cache_mib.unwrap_or(512));
     let page = format!(
         "# SQL\n\nsysbench, with its clients spread over the nodes, runs on one table of \
-         {rows} rows with uniform keys. Underpin has {nodes} of them and Galera three, and \
-         MySQL 8.4 is one server. Each node has 512 MiB of cache and has read every row before. All flush their \
+         {rows} rows with uniform keys. Its statements are {form}. Underpin has {nodes} nodes and \
+         Galera three, and MySQL 8.4 is one server. Each node has {cache_mib} MiB of cache and has \
+         read every row before. All flush their \
          logs at commit. Underpin and MySQL write a binlog. Galera's reads may be stale, which is \
          its default.\n\nShards with equal parts of the table's rows in Underpin: {parts}. Shards \
          of SQL at the end, including those of the secondary index and the binlog: {}.\n\nCells \
@@ -168,6 +172,7 @@ fn sysbench(workload: &str, ports: &[u16], options: &Options) -> Command {
     command.args([workload, "--mysql-host=127.0.0.1", "--mysql-user=root", "--rand-type=uniform"]);
     command.args([format!("--mysql-port={ports}"), format!("--mysql-db={DATABASE}")]);
     command.args(["--tables=1", &format!("--table-size={}", options.rows)]);
+    command.args(options.as_text.then_some("--db-ps-mode=disable"));
     command
 }
 

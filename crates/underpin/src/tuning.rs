@@ -4,6 +4,7 @@ use crate::config::Config;
 use base::time::MILLISECOND;
 use host::local::Tuning;
 use host::sizing::{self, Sharing, Sizes};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What a configuration says, for a node that has its process to itself.
@@ -48,4 +49,16 @@ pub fn among(config: &Config, nodes: u64) -> Tuning {
     let io_threads = set(sizing::IO_THREADS);
     limits.io_threads = io_threads.unwrap_or_else(|| sizing::io_threads(sharing)) as usize;
     tuning.sized(Sizes::configured(set, sharing))
+}
+
+/// The settings of the services, with the sizes that follow from the node's memory unless they are set.
+pub fn services(config: &Config, nodes: u64) -> BTreeMap<&'static str, kit::Settings> {
+    let available = || sizing::available_bytes(Sharing::of(config.node, &config.peers, nodes));
+    let memory = config.numbers.get(sizing::MEMORY).copied().unwrap_or_else(available);
+    let mut all = config.services.clone();
+    for (name, bytes) in sql::cache_sizes(memory) {
+        let (service, key) = name.split_once('.').expect("a full name has a section");
+        all.entry(service).or_default().numbers.entry(key).or_insert(bytes);
+    }
+    all
 }

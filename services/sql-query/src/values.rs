@@ -94,6 +94,8 @@ pub(crate) fn literal_value(literal: &Literal) -> Result<Value> {
         Literal::Bytes(bytes) => Value::Binary(Bytes::copy_from_slice(bytes)),
         Literal::Hex(digits) => Value::hex_literal(digits)?,
         Literal::Bits(digits) => Value::bit_literal(digits)?,
-        Literal::Parameter(_) => return Err(Error::syntax("a parameter (?) is not a literal")),
+        Literal::Parameter(_) | Literal::Varying(_) => {
+            return Err(Error::syntax("a parameter (?) is not a literal"));
+        }
     })
 }

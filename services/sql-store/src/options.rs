@@ -32,6 +32,8 @@ pub struct Options {
     pub cache_bytes: usize,
     /// The memory for ranges that snapshots have read. Default 64 MiB.
     pub range_cache_bytes: usize,
+    /// The memory for the replaced rows that old snapshots have read. Default 16 MiB.
+    pub undo_cache_bytes: usize,
     /// Commits wait while the rows that the shards do not have yet take more memory. Default 64 MiB.
     pub tail_bytes: usize,
     /// The memory budget that those rows count against.
@@ -60,6 +62,7 @@ impl Default for Options {
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,
             range_cache_bytes: 64 << 20,
+            undo_cache_bytes: 16 << 20,
             tail_bytes: 64 << 20,
             resources: Resources::default(),
             page_rows_max: 4_096,

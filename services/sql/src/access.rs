@@ -17,6 +17,7 @@
 
 pub use crate::text::{escape, unescape};
 
+use crate::text::push_escaped;
 use crate::users::{ANY_HOST, Directory, Users};
 use kit::{Action, AuditEntry, Caller, Context};
 use serde::{Deserialize, Serialize};
@@ -650,7 +651,11 @@ fn resource_of(table: &TableName) -> String {
 }
 
 pub fn table_resource(database: &str, table: &str) -> String {
-    format!("{}.{}", escape(database), escape(table))
+    let mut resource = String::with_capacity(database.len() + 1 + table.len());
+    push_escaped(database, &mut resource);
+    resource.push('.');
+    push_escaped(table, &mut resource);
+    resource
 }
 
 /// No table has this resource, because a slash in its name would be escaped.

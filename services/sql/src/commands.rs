@@ -139,7 +139,7 @@ impl Counter {
 }
 
 /// The beginning of a statement, after the comments that precede it.
-fn code(text: &[u8]) -> &[u8] {
+pub fn code(text: &[u8]) -> &[u8] {
     let mut text = &text[..text.len().min(1024)];
     loop {
         text = text.trim_ascii_start();

@@ -127,12 +127,12 @@ impl sql_query::Session for Session {
     }
 
     fn check_privilege(&mut self, privilege: Privilege, table: &TableName) -> Result<()> {
-        self.plans.asked.privileges.push((privilege, table.clone(), None));
+        self.plans.asked.add_privilege(privilege, table, None);
         check_privilege(self, privilege, table, None)
     }
 
     fn check_definer(&mut self, definer: &str, it: Privilege, table: &TableName) -> Result<()> {
-        self.plans.asked.privileges.push((it, table.clone(), Some(definer.to_owned())));
+        self.plans.asked.add_privilege(it, table, Some(definer));
         check_privilege(self, it, table, Some(definer))
     }
 

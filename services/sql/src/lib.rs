@@ -108,7 +108,7 @@ mod wire;
 
 pub use crate::cli::extract::saved_binlog;
 pub use crate::cli::import::Import;
-pub use crate::settings::SERVES_BACKUP;
+pub use crate::settings::{SERVES_BACKUP, cache_sizes};
 
 use engine::Engine;
 use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};
@@ -131,16 +131,22 @@ pub const SERVICE: Service = Service {
         Setting {
             key: "row_cache_bytes",
             kind: SettingKind::Bytes(0, 1 << 40),
-            default: "67108864",
-            dev: None,
-            about: &["The size of the cache of rows that queries have read by key."],
+            default: "",
+            dev: Some("67108864"),
+            about: &[
+                "The size of the cache of rows that queries have read by key. If unset, it is 1/8 of",
+                "`storage.memory_bytes`.",
+            ],
         },
         Setting {
             key: "range_cache_bytes",
             kind: SettingKind::Bytes(0, 1 << 40),
-            default: "67108864",
-            dev: None,
-            about: &["The size of the cache of index and table ranges that queries have read."],
+            default: "",
+            dev: Some("67108864"),
+            about: &[
+                "The size of the cache of index and table ranges that queries have read. If unset, it is",
+                "1/16 of `storage.memory_bytes`.",
+            ],
         },
         Setting {
             key: BINLOG_RETENTION,
@@ -199,10 +205,12 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
+    let range_cache_bytes = context.settings().number("range_cache_bytes") as usize;
     let options = sql_store::Options {
         feed_retention,
         cache_bytes: context.settings().number("row_cache_bytes") as usize,
-        range_cache_bytes: context.settings().number("range_cache_bytes") as usize,
+        range_cache_bytes,
+        undo_cache_bytes: (range_cache_bytes / 4).max(16 << 20),
         tail_bytes: (context.resources().usage().budget_bytes / 8).min(64 << 20),
         resources: context.resources().clone(),
         spill_directory: Some(context.directory_path().join("spill")),

@@ -10,6 +10,7 @@
 use crate::binlog::gtids;
 use crate::catalog::metadata_lock;
 use crate::catalog::stored::{self, GENERATION};
+use crate::engine::write_counts::SMALL_ROWS;
 use crate::results::{Collected, Done, ResultSink};
 use crate::session::binlog::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
@@ -278,11 +279,15 @@ async fn plan(
     if let Some(cached) = cached
         && cached.valid_for == Some((session.catalog.version, session.plans.epoch()))
         && cached.plan.accepts(values)
+        && sizes(session, &cached.plan).eq(cached.sizes.iter().copied())
     {
-        for (privilege, table, definer) in &cached.privileges {
-            super::environment::check_privilege(session, *privilege, table, definer.as_deref())?;
+        let allowed = cached.privileges.iter().try_for_each(|(privilege, table, definer)| {
+            super::environment::check_privilege(session, *privilege, table, definer.as_deref())
+        });
+        // A text gets the error that it would have got without the plan, which may name a column.
+        if allowed.is_ok() || !statement.is_template() {
+            return allowed.map(|()| cached);
         }
-        return Ok(cached);
     }
     loop {
         let ((result, asked), version) =
@@ -295,7 +300,8 @@ async fn plan(
         let error = match result {
             Ok(plan) => {
                 let valid_for = (!read_variables).then_some((version, session.plans.epoch()));
-                return Ok(CachedPlan { plan, valid_for, privileges, read_catalog });
+                let sizes = sizes(session, &plan).collect();
+                return Ok(CachedPlan { plan, valid_for, privileges, read_catalog, sizes });
             }
             Err(error) => error,
         };
@@ -311,6 +317,17 @@ async fn plan(
     }
 }
 
+/// How often each table of a plan has doubled its size, if that matters. A table can grow a lot before
+/// its next sample changes the catalog.
+fn sizes<'a>(session: &'a Session, plan: &'a Plan) -> impl Iterator<Item = u32> + 'a {
+    let tables = if plan.depends_on_sizes() { plan.tables() } else { &[] };
+    tables.iter().filter_map(|(table, _)| session.catalog.entry_of(table)).map(|stored| {
+        let own = session.transactions.changes.growth_of(&stored.table);
+        let rows = session.engine.write_counts.rows(stored, own);
+        (2 * rows / SMALL_ROWS).max(1).ilog2()
+    })
+}
+
 /// A plan for one run that reads none of the `hidden` indexes.
 fn plan_without(
     session: &mut Session,
@@ -324,7 +341,7 @@ fn plan_without(
     session.plans.hidden_indexes.clear();
     // It could be planned with them, so it names one or searches by one.
     let plan = plan.map_err(|_| definition_changed())?;
-    Ok(CachedPlan { plan, valid_for: None, privileges, read_catalog })
+    Ok(CachedPlan { plan, valid_for: None, privileges, read_catalog, sizes: Vec::new() })
 }
 
 fn definition_changed() -> Error {

@@ -25,3 +25,8 @@ pub const MYSQL: Listener = Listener {
     refusal: b"\x17\0\0\0\xff\x10\x04Too many connections",
     serves_over_limit: true,
 };
+
+/// The sizes of the caches on a node with this much memory, each with the full name of its setting.
+pub fn cache_sizes(memory_bytes: u64) -> [(&'static str, u64); 2] {
+    [("sql.row_cache_bytes", memory_bytes / 8), ("sql.range_cache_bytes", memory_bytes / 16)]
+}

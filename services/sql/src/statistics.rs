@@ -13,6 +13,9 @@ pub struct Statistics {
     pub refused_logins: Counter,
     pub statements: Counter,
     pub slow_statements: Counter,
+    /// The statements of clients that were parsed, and the plans that were made.
+    pub parses: Counter,
+    pub plans: Counter,
     pub rows_examined: Counter,
     pub failed_events: Counter,
     /// The runs of functions, procedures, triggers and events.
@@ -49,6 +52,11 @@ impl Statistics {
                 "underpin_sql_slow_statements_total",
                 "SQL statements that took longer than long_query_time.",
             ),
+            parses: counter(
+                "underpin_sql_parses_total",
+                "SQL statements that were sent as text and had to be parsed.",
+            ),
+            plans: counter("underpin_sql_plans_total", "Plans that were made for SQL statements."),
             rows_examined: counter(
                 "underpin_sql_rows_examined_total",
                 "Rows and index entries that SQL statements read.",

@@ -34,13 +34,18 @@ pub fn hex(bytes: &[u8]) -> String {
 /// A name as a part of a rule, in which it can hold no separator and no wildcard.
 pub fn escape(name: &str) -> String {
     let mut escaped = String::with_capacity(name.len());
+    push_escaped(name, &mut escaped);
+    escaped
+}
+
+/// Appends the same to a text.
+pub fn push_escaped(name: &str, escaped: &mut String) {
     for byte in name.bytes() {
         match byte.is_ascii_alphanumeric() || b"_-$".contains(&byte) {
             true => escaped.push(byte.into()),
-            false => escaped += &format!("%{byte:02X}"),
+            false => escaped.push_str(&format!("%{byte:02X}")),
         }
     }
-    escaped
 }
 
 /// The name that a part of a rule stands for.

@@ -27,7 +27,7 @@ const CONDITIONS: &str = include_str!("conditions.sql");
 /// Measures, checks every subject, and writes the table. It fails at the end if a check has failed.
 pub fn run(options: &Options) -> io::Result<()> {
     let timed = &options.timed;
-    let (folder, comparison) = (run::folder(&timed.out, &timed.name)?, Comparison::start(3)?);
+    let (folder, comparison) = (run::folder(&timed.out, &timed.name)?, Comparison::start(3, None)?);
     let (subjects, counts) = (&comparison.subjects, <[Counts; 3]>::default());
     let size = Size::new(options.warehouses as u64, options.size as u64);
     for subject in subjects {

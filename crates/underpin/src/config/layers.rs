@@ -117,7 +117,9 @@ impl Loaded {
         };
         let memory = (Value::Number(sizing::available_bytes(sharing)), Origin::Derived(source));
         self.values.entry(sizing::MEMORY).or_insert(memory);
-        for (name, bytes) in Sizes::of(self.number(sizing::MEMORY)).settings() {
+        let memory = self.number(sizing::MEMORY);
+        let of_sql = sql::cache_sizes(memory);
+        for (name, bytes) in Sizes::of(memory).settings().into_iter().chain(of_sql) {
             let derived = (Value::Number(bytes), Origin::Derived(sizing::MEMORY.to_owned()));
             self.values.entry(name).or_insert(derived);
         }

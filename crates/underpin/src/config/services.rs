@@ -57,7 +57,7 @@ fn collect(
                 Some(Value::Number(number)) => drop(values.numbers.insert(setting.key, number)),
                 Some(Value::Text(word)) => drop(values.choices.insert(setting.key, word)),
                 Some(Value::List(items)) => drop(values.lists.insert(setting.key, items)),
-                // Only a list may be without a default.
+                // Only a list may be without a value.
                 _ => drop(values.lists.insert(setting.key, Vec::new())),
             }
         }

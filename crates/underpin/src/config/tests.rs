@@ -99,6 +99,14 @@ fn log_storage_and_raft_can_be_set() {
 }
 
 #[test]
+fn the_caches_of_sql_follow_the_memory_unless_they_are_set() {
+    let set = "[storage]\nmemory_bytes = \"8 GiB\"\n[sql]\nrange_cache_bytes = 0\n";
+    let config = Folder::new("sql-caches", &format!("{MINIMAL}{set}")).load().ok().unwrap();
+    let sql = &crate::tuning::services(&config, 1)["sql"];
+    assert_eq!(["row_cache_bytes", "range_cache_bytes"].map(|key| sql.number(key)), [1 << 30, 0]);
+}
+
+#[test]
 fn a_segment_that_could_not_hold_the_longest_value_is_refused() {
     let toml = format!("{MINIMAL}[log]\nsegment_bytes = \"4 MiB\"\nretention = 5\n");
     let complaint = Folder::new("segment", &toml).complaint();

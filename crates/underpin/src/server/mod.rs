@@ -131,7 +131,7 @@ fn setup(
         advertised: config.advertised.clone(),
         dev: false,
         declarations: crate::services::ALL,
-        services: config.services.clone(),
+        services: crate::tuning::services(config, nodes),
         peers: config.peers.iter().map(|(node, peer)| (*node, peer.to_string())).collect(),
         client_address: config.resp_advertised.as_ref().map(Address::to_string).unwrap_or_default(),
         secret: config.secret.clone(),

@@ -24,11 +24,13 @@ impl<'a> Binder<'a> {
             }
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
                 let (left, right) = (self.row(left)?, self.row(right)?);
-                self.typer().compare(name, left, right)
+                let test = self.typer().compare(name, left, right)?;
+                Ok(self.lift_test(test))
             }
             ("between", _) => {
                 let args = without_json(self.expressions(args)?);
-                self.typer().comparison(name, args)
+                let test = self.typer().comparison(name, args)?;
+                Ok(self.lift_test(test))
             }
             ("in", [left, items @ ..]) => self.in_list(left, items),
             ("+", [date, step] | [step, date]) | ("date_add" | "adddate", [date, step])
@@ -125,7 +127,8 @@ impl<'a> Binder<'a> {
             }
             values.extend(row);
         }
-        self.typer().in_list(left, values, alternatives)
+        let test = self.typer().in_list(left, values, alternatives)?;
+        Ok(self.lift_test(test))
     }
 
     /// As in MySQL, an escape character that is NULL stands for the backslash.

@@ -213,7 +213,7 @@ impl<'a> Binder<'a> {
         }
         let (value, ty) = (self.expression(value)?, &table.columns[at].ty);
         self.typer().record_conversion("store", &value, ty);
-        Ok(Some(stored_form(copied_form(value, ty), ty)))
+        Ok(Some(self.lift_assigned(stored_form(copied_form(value, ty), ty))))
     }
 }
 

@@ -35,7 +35,13 @@ impl Typer<'_> {
         Expr::constant(value, ty)
     }
 
-    pub(super) fn literal(&self, literal: &Literal) -> Result<Expr> {
+    pub(super) fn literal(&mut self, literal: &Literal) -> Result<Expr> {
+        if let Literal::Varying(at) = *literal {
+            let value = self.literals.value(at).ok_or_else(|| Error::wrong_arguments("EXECUTE"))?;
+            let constant = self.constant(value.clone());
+            self.literals.note(at, &constant);
+            return Ok(constant);
+        }
         if let Literal::Parameter(at) = *literal {
             let ty = self.parameters.get(at);
             let ty = ty.ok_or_else(|| Error::syntax("a parameter (?) has no value"))?;

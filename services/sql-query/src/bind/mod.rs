@@ -28,6 +28,7 @@ mod from;
 mod grouping;
 mod json_table;
 mod late;
+mod lifting;
 mod literal;
 mod operands;
 pub(crate) mod partition;
@@ -69,6 +70,7 @@ use typer::Typer;
 
 pub(crate) use assignment::{bulk_rows, copied_form};
 pub use call_log::BoundCall;
+pub(crate) use lifting::{Guards, Literals};
 pub(crate) use literal::parameter_type;
 pub use programs::native_name;
 pub(crate) use programs::{result_type, returned_form};
@@ -87,6 +89,7 @@ const QUERY_WORK: usize = 2000;
 pub(crate) struct Bindings {
     pub slots: Slots,
     pub parameters: Vec<Type>,
+    pub literals: Literals,
     pub usage: Usage,
     /// Whether the statement is an INSERT, a REPLACE, an UPDATE or a DELETE.
     pub writes: bool,
@@ -137,6 +140,7 @@ impl Bindings {
         if restarts {
             let mut fresh = Bindings::new(take(&mut self.parameters), self.effects.assigns);
             fresh.effects.log = self.effects.log.take().map(|_| Vec::new());
+            fresh.literals = take(&mut self.literals).restarted();
             fresh.slots.known = take(&mut self.slots.known);
             *self = Bindings {
                 default_lock: self.default_lock,
@@ -247,8 +251,9 @@ impl<'a> Binder<'a> {
     }
 
     pub fn typer(&mut self) -> Typer<'_> {
-        let Bindings { parameters, effects, .. } = &mut *self.bindings;
-        Typer { cx: self.cx, origin: &self.origin, scopes: &self.scopes, parameters, effects }
+        let Bindings { parameters, literals, effects, .. } = &mut *self.bindings;
+        let (cx, origin, scopes) = (self.cx, &self.origin, &self.scopes);
+        Typer { cx, origin, scopes, parameters, literals, effects }
     }
 
     pub fn scope(&mut self) -> &mut Scope<'a> {

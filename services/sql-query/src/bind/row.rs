@@ -12,7 +12,7 @@ use super::scope::{Clause, Scope};
 use super::table::table_fields;
 use super::{Binder, Bindings, BoundCall, Text};
 use crate::indexed::{may_differ, neutral, outside_utc};
-use crate::ir::{Expr, Op, slots_of};
+use crate::ir::{Expr, JsonKey, Op, slots_of};
 use crate::schema::Table;
 use crate::syntax::statement::parse_expression;
 
@@ -115,4 +115,25 @@ pub(crate) fn generated_columns(
         }
     }
     Ok(computed)
+}
+
+/// Returns the generated columns that hold texts from JSON. `virtuals` have been bound already.
+pub(super) fn json_keys(
+    table: &Arc<Table>,
+    virtuals: &[(usize, Expr)],
+    cx: &Context,
+) -> Vec<JsonKey> {
+    let mut keys = Vec::from_iter(virtuals.iter().filter_map(|(at, it)| JsonKey::of(*at, it)));
+    if !table.columns.iter().any(|column| column.ty.kind == Kind::Json) {
+        return keys;
+    }
+    for (at, column) in table.columns.iter().enumerate().filter(|(_, it)| it.ty.is_text()) {
+        if let Some(generated) = column.generated.as_ref().filter(|it| it.stored)
+            && let Ok(value) = row_expression(&generated.expression, table, cx)
+        {
+            let store = Op::Store(column.name.clone());
+            keys.extend(JsonKey::of(at, &Expr::new(store, vec![value], column.ty.clone())));
+        }
+    }
+    keys
 }

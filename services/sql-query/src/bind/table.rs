@@ -119,6 +119,7 @@ impl<'a> Binder<'a> {
             *usable &= !index.parts.iter().any(|part| differing.contains(&part.column));
         }
         let stored = Stored {
+            json_keys: super::row::json_keys(&table, &computed, self.cx),
             computed,
             usable,
             forced,

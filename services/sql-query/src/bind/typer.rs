@@ -14,7 +14,7 @@ use super::expression::shown;
 use super::operands::{field_operands, known_value, lenient_dates};
 use super::variables::{infer_unset, infer_unset_arguments, read_for_call};
 use super::wide::inexact_operands;
-use super::{BoundCall, Effects, Origin, Scopes};
+use super::{BoundCall, Effects, Literals, Origin, Scopes};
 use crate::ir::{Expr, Op, is_changing_number};
 use crate::syntax::tree as ast;
 
@@ -28,6 +28,7 @@ pub(crate) struct Typer<'a> {
     pub(super) origin: &'a Origin,
     pub(super) scopes: &'a Scopes<'a>,
     pub(super) parameters: &'a [Type],
+    pub(super) literals: &'a mut Literals,
     pub(super) effects: &'a mut Effects,
 }
 

@@ -83,7 +83,7 @@ impl<'p> BulkScan<'p> {
         wanted: Option<usize>,
         run: &mut Run<'_>,
     ) -> BulkScan<'p> {
-        let filter = scan.filter.as_ref().map(|it| run.folded(it).unwrap_or_else(|| it.clone()));
+        let filter = scan.residual().map(|it| run.folded(it).unwrap_or_else(|| it.clone()));
         let (condition, remaining) = filter.map_or((None, None), split_portable);
         let read = slots_of(&condition);
         let (tested, others) =

@@ -174,6 +174,7 @@ impl Run<'_> {
         match (&expr.op, &expr.args[..]) {
             (Op::Slot(slot), _) => Ok(self.slots[*slot].clone()),
             (Op::Constant(value), _) => Ok(value.clone()),
+            (Op::Parameter(at), _) => Ok(self.parameters[*at].clone()),
             (Op::And | Op::Or | Op::Case | Op::Coalesce, args) => {
                 let mut lazy = Lazy::default();
                 loop {
@@ -250,10 +251,11 @@ impl Run<'_> {
     }
 
     #[inline]
-    fn leaf<'v>(&'v self, expr: &'v Expr) -> Option<&'v Value> {
+    pub(super) fn leaf<'v>(&'v self, expr: &'v Expr) -> Option<&'v Value> {
         match &expr.op {
             Op::Slot(slot) => Some(&self.slots[*slot]),
             Op::Constant(value) => Some(value),
+            Op::Parameter(at) => Some(&self.parameters[*at]),
             _ => None,
         }
     }
@@ -335,7 +337,6 @@ impl Run<'_> {
         let first = || values[0].clone();
         let recoded = || recode(first(), &expr.args[0].ty, &expr.ty);
         match &expr.op {
-            Op::Parameter(at) => Ok(self.parameters[*at].clone()),
             Op::Local(at) => {
                 Ok(self.session.programs().map_or(Value::Null, |it| it.local_value(*at)))
             }
@@ -412,7 +413,7 @@ impl Run<'_> {
 }
 
 fn is_leaf(expr: &Expr) -> bool {
-    matches!(expr.op, Op::Slot(_) | Op::Constant(_))
+    matches!(expr.op, Op::Slot(_) | Op::Constant(_) | Op::Parameter(_))
 }
 
 #[inline]

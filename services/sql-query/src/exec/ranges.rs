@@ -57,6 +57,9 @@ impl SpanBytes {
 
 /// Returns disjoint spans in the order of their keys.
 pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
+    if let Some(key) = only_key(scan, run) {
+        return Ok(vec![Span { index: PRIMARY, range: KeyRange::of_prefix(&key), point: true }]);
+    }
     if scan.probes.iter().any(|it| it.index == PRIMARY && !it.is_restricted() && !scan.saves_sort) {
         run.session.count_table_scan();
     }
@@ -72,8 +75,29 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     Ok(spans)
 }
 
-/// The same for immediate probes that the result does not depend on. They raise no warning or
-/// error, and have no spans instead.
+/// Returns the key of a scan that looks up one row by a literal or a parameter for each part of its
+/// primary key, unless one of those needs more than the exact conversion.
+pub(super) fn only_key(scan: &Scan, run: &Run<'_>) -> Option<Vec<u8>> {
+    let probe = scan.primary_probe().filter(|_| scan.finds_one_row())?;
+    let index = &scan.layout.indexes[PRIMARY];
+    let mut key = Vec::with_capacity(48);
+    key.extend_from_slice(&index.prefix);
+    for (choice, &part) in probe.equal.iter().zip(&index.parts) {
+        let (Choice::List(sources), ty) = (choice, &scan.layout.table.columns[part.column].ty)
+        else {
+            return None;
+        };
+        let value = run.leaf(&sources[0]).filter(|_| sources[0].as_slot().is_none())?;
+        if ty.kind == Kind::Enum || value.string_bytes() > PROBE_BYTES_MAX {
+            return None;
+        }
+        scan.layout.encode_part(part, &exact_key(value, &sources[0], ty, run)?, &mut key);
+    }
+    (!index.parts.is_empty()).then_some(key)
+}
+
+/// The same as [`spans`] for immediate probes that the result does not depend on. They raise no
+/// warning or error, and have no spans instead.
 pub(super) async fn optional_spans(
     layout: &Layout,
     probes: &[Probe],

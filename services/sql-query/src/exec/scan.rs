@@ -19,7 +19,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_store::{Isolation, Mode, Transaction, Wait};
+use sql_store::{Isolation, Mode, Transaction, View, Wait};
 use sql_types::{Kind, Result};
 
 use super::bulk::BulkScan;
@@ -27,7 +27,7 @@ use super::fragment::Reduction;
 use super::index_trial::{self, Intersection, Rest, Trial, row_span};
 use super::loose::LooseScan;
 use super::outdated_offsets::warn_of_outdated;
-use super::ranges::spans;
+use super::ranges::{only_key, spans};
 use super::read_committed::RangeWalk;
 use super::text_search::Search;
 use super::{Advance, Next, Run};
@@ -167,6 +167,14 @@ impl<'p> ScanCursor<'p> {
             }
         }
         Ok(())
+    }
+
+    /// Does all that a plain read by the primary key needs.
+    async fn read_only_row(&mut self, key: Bytes, run: &mut Run<'_>) -> Result<bool> {
+        self.started = true;
+        let stored = run.transaction.get_many(std::slice::from_ref(&key), View::Snapshot).await;
+        let Some(data) = stored.map_err(store_error)?.pop().flatten() else { return Ok(false) };
+        self.accepts(Found::new(self.scan, PRIMARY, key, data)?, run).await
     }
 
     /// Returns whether each key that is found in an index is a row that only needs the filter.
@@ -350,7 +358,7 @@ impl<'p> ScanCursor<'p> {
         if self.seen.as_ref().is_some_and(|seen| seen.contains(&row.key)) {
             return Ok(false);
         }
-        if let Some(filter) = &self.scan.filter
+        if let Some(filter) = self.scan.residual()
             && !run.holds(filter).await?
         {
             return Ok(false);
@@ -370,7 +378,7 @@ impl Advance for ScanCursor<'_> {
         if let Some(bulk) = &mut self.bulk {
             return Ok(bulk.next_now(run)?.then(|| self.count_returned()));
         }
-        let filter = self.scan.filter.as_ref();
+        let filter = self.scan.residual();
         if !self.started
             || self.reader.verifies
             || !self.is_plain()
@@ -400,6 +408,11 @@ impl Advance for ScanCursor<'_> {
     fn advance<'a>(&'a mut self, run: &'a mut Run<'_>) -> Next<'a> {
         Box::pin(async move {
             if !self.started {
+                if self.scan.lock.is_none()
+                    && let Some(key) = only_key(self.scan, run)
+                {
+                    return self.read_only_row(key.into(), run).await;
+                }
                 Box::pin(self.start(run)).await?;
             }
             if let Some(loose) = &mut self.loose {

@@ -141,6 +141,7 @@ pub(crate) struct Stored {
     pub layout: Arc<Layout>,
     /// The expressions of its virtual columns, by position.
     pub computed: Vec<(usize, Expr)>,
+    pub json_keys: Vec<JsonKey>,
     /// For each index of the layout, whether the planner may use it.
     pub usable: Vec<bool>,
     pub forced: bool,
@@ -257,4 +258,16 @@ pub(crate) fn rejects_null(condition: &Expr, own: &dyn Fn(&Expr) -> bool) -> boo
         (_, Some(("not", [test]))) => matches!(test.as_call(), Some(("isnull", [x])) if own(x)),
         _ => own(condition),
     }
+}
+
+/// A column that is generated from the text at a path of a JSON column.
+#[derive(Clone)]
+pub(crate) struct JsonKey {
+    /// The positions of the two columns.
+    pub column: usize,
+    pub document: usize,
+    pub path: sql_types::Value,
+    /// How much of the text it keeps.
+    pub characters: u32,
+    pub collation: sql_types::Collation,
 }

@@ -7,6 +7,7 @@ mod expr;
 mod logical;
 mod operator;
 pub(crate) mod partition;
+mod residual;
 mod scan;
 mod variables;
 

@@ -1,6 +1,6 @@
 //! How a table is read: through which keys, with which locks and with which shortcuts.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use sql_store::Direction;
 use sql_types::Comparator;
@@ -29,6 +29,8 @@ pub(crate) struct Scan {
     /// Whether the index entries hold all columns that are read.
     pub covering: bool,
     pub filter: Option<Expr>,
+    /// What [`Scan::residual`] has found, once the plan was complete.
+    pub residual: OnceLock<Option<Expr>>,
     pub lock: Option<Lock>,
     /// The query's limit, if it may end the scan early.
     pub limit: Option<Limit>,
@@ -38,6 +40,14 @@ pub(crate) struct Scan {
 }
 
 impl Scan {
+    /// Returns whether it looks up one value in each part of a unique index.
+    pub fn finds_one_row(&self) -> bool {
+        let [probe] = &self.probes[..] else { return false };
+        let index = &self.layout.indexes[probe.index];
+        let is_single = |it: &Choice| matches!(it, Choice::List(values) if values.len() == 1);
+        index.unique && probe.equal.len() == index.parts.len() && probe.equal.iter().all(is_single)
+    }
+
     pub fn direction(&self) -> Direction {
         if self.backward { Direction::Backward } else { Direction::Forward }
     }

@@ -3,14 +3,18 @@
 //! A scan corrects a bad choice of index by itself. The order of joins and the place of a sort are
 //! fixed, so a statement that has those is planned again when its parameters select far more or far
 //! fewer rows than the ones that it was planned for.
+//!
+//! A template is held to more, since a statement that is sent as text should get the plan that its
+//! own literals deserve. It is planned again if that holds for any one column, also in a lone scan.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::{Context, Value};
 
 use super::Slots;
 use super::selectivity::{Estimator, Known};
-use crate::ir::{Block, Expr, Joined, Member, Slot, SourceKind};
+use crate::ir::{Block, Expr, Joined, Member, Op, Slot, SourceKind, slots_of};
 use crate::layout::Layout;
 use crate::schema::Statistics;
 
@@ -30,6 +34,14 @@ pub(crate) struct Assumptions {
     decided: Vec<(Expr, bool)>,
     /// The settings and the time with which it was made.
     cx: Option<Context>,
+}
+
+/// What differs between the runs of a plan, as far as its estimates matter.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Varying {
+    Nothing,
+    Parameters,
+    Literals,
 }
 
 enum Assumption {
@@ -76,12 +88,19 @@ impl Assumptions {
     }
 
     /// Takes the assumptions of a statement that has been planned.
-    pub fn of(slots: &mut Slots, has_parameters: bool, cx: &Context) -> Assumptions {
+    pub fn of(slots: &mut Slots, varying: Varying, cx: &Context) -> Assumptions {
         let mut noted = std::mem::take(&mut slots.assumptions);
         noted.decided = std::mem::take(&mut slots.known.decided);
-        if !has_parameters || noted.tables < 2 && !noted.sorts_for_limit {
-            noted.assumptions.clear();
-        }
+        let is_lone_scan = noted.tables < 2 && !noted.sorts_for_limit;
+        let all = std::mem::take(&mut noted.assumptions).into_iter();
+        noted.assumptions = match varying {
+            Varying::Nothing => Vec::new(),
+            Varying::Parameters => all.filter(|_| !is_lone_scan).collect(),
+            Varying::Literals => {
+                let matters = |it: &Assumption| !is_lone_scan || it.reads_secondary_index();
+                all.filter(matters).flat_map(Assumption::by_column).collect()
+            }
+        };
         if noted.assumptions.is_empty() && noted.decided.is_empty() {
             return Assumptions::default();
         }
@@ -103,6 +122,32 @@ impl Assumptions {
 }
 
 impl Assumption {
+    fn reads_secondary_index(&self) -> bool {
+        let Assumption::Rows { layout, first, conditions, .. } = self else { return false };
+        let parts = || layout.indexes.iter().skip(1).flat_map(|index| &index.parts);
+        let is_indexed = |slot| parts().any(|part| first + part.column == slot);
+        conditions.iter().any(|it| it.reads(is_indexed))
+    }
+
+    /// Returns one assumption for each set of columns that is tested with parameters, and one for
+    /// all of them together.
+    fn by_column(self) -> Vec<Assumption> {
+        let Assumption::Rows { layout, statistics, first, conditions } = self else {
+            return vec![self];
+        };
+        let mut groups = BTreeMap::<Vec<Slot>, Vec<Expr>>::new();
+        conditions.iter().for_each(|it| groups.entry(slots_of([it])).or_default().push(it.clone()));
+        let varies =
+            |it: &Expr| it.has_part(|it| matches!(it.op, Op::Parameter(_) | Op::InList(_)));
+        let mut groups = Vec::from_iter(groups.into_values().filter(|all| all.iter().any(varies)));
+        groups.extend((groups.len() > 1).then_some(conditions));
+        let assume = |conditions| {
+            let (layout, statistics) = (layout.clone(), statistics.clone());
+            Assumption::Rows { layout, statistics, first, conditions }
+        };
+        groups.into_iter().map(assume).collect()
+    }
+
     fn estimate(&self, known: &Known) -> f64 {
         let rows = match self {
             Assumption::Rows { layout, statistics, first, conditions } => {

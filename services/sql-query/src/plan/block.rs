@@ -7,9 +7,10 @@ use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
 };
 use super::order::Want;
+use super::selectivity::Estimator;
 use crate::ir::{
-    AggregateCall, Aggregation, Block, Expr, Grouping, Item, Limit, Node, Operator, Rows, Slot,
-    Sort, SortKey, Window, WindowCalls, begins_with, slots_of,
+    AggregateCall, Aggregation, Block, Expr, Grouping, Item, Joined, Limit, Member, Node, Operator,
+    Rows, Slot, Sort, SortKey, SourceKind, Window, WindowCalls, begins_with, slots_of,
 };
 
 /// Plans a query. `repeated` says that it will run once for each row of another.
@@ -37,6 +38,8 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
             let order = if windows.is_empty() { &order[..] } else { &[] };
             let direct = windows.is_empty() && having.is_none() && !distinct;
             let want = Want::new(order, limit.as_ref().filter(|_| direct), repeated, slots);
+            let values = Vec::from_iter(items.iter().map(|item| &item.expr));
+            let want = for_groups(want, limit.as_ref().filter(|_| is_set), &values, &from, slots);
             let (node, ordered) = plan_groups(from, groups.flatten(), want, slots);
             (node.project(early), ordered)
         }
@@ -45,7 +48,11 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
             let is_bare = from_slots.is_empty() && early.is_empty();
             let extremes = extreme_orders(&grouping, slots).filter(|_| is_bare);
             let groups = Groups::of_grouping(&grouping).filter(|_| early.is_empty());
-            let want = Want::new(&keys, None, repeated, slots);
+            let streams =
+                grouping.rollup.is_none() && windows.is_empty() && begins_with(&keys, &order);
+            let (want, values) = (Want::new(&keys, None, repeated, slots), grouping.keys.iter());
+            let page = limit.as_ref().filter(|_| streams);
+            let want = for_groups(want, page, &Vec::from_iter(values), &from, slots);
             let (node, sorted) = match extremes.as_deref() {
                 Some([key]) => plan_extreme(from, key, repeated, slots),
                 Some(all) if let Some(node) = plan_extremes(&from, all, repeated, slots) => {
@@ -91,6 +98,32 @@ pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) ->
         node = Node::new(Operator::Limit { input: Box::new(node), limit }, rows);
     }
     Rows { node, outputs, columns: items.into_iter().map(Item::into_column).collect() }
+}
+
+/// Asks only for the rows of the first groups, if a limit takes those and `keys` include a unique key
+/// of a table. Each of its rows then makes a group, so the limit tells how many of them are needed.
+fn for_groups<'a>(
+    want: Want<'a>,
+    limit: Option<&'a Limit>,
+    keys: &[&Expr],
+    from: &Joined,
+    slots: &Slots,
+) -> Want<'a> {
+    let Some(limit) = limit.filter(|_| !from.locks()) else { return want };
+    let is_key = |slot: &Slot| keys.iter().any(|key| key.as_slot() == Some(*slot));
+    let sizes = from.members.iter().filter_map(|member| {
+        let Member::Source(source) = member else { return None };
+        let SourceKind::Stored(table) = &source.kind else { return None };
+        let is_grouped = source.keys.iter().any(|key| key.iter().all(is_key));
+        is_grouped.then(|| Estimator::new(table, source.slots.start, slots).rows())
+    });
+    match sizes.reduce(f64::max) {
+        Some(groups) => {
+            let rows = Some(limit.estimate(slots));
+            Want { limit: Some(limit), rows, groups: Some(groups), ..want }
+        }
+        None => want,
+    }
 }
 
 /// Returns the slots that are read after grouping.

@@ -11,7 +11,7 @@ use super::order::{Step, Want};
 use super::plain::are_keys;
 use super::semi::{Driver, Semi};
 use super::steps::{Method, VIRTUAL_ROWS, choose_access, is_costly};
-use super::{Slots, initializers, topic};
+use super::{Slots, constants, initializers, topic};
 use crate::ir::{
     CacheId, Expr, JoinKey, Joined, Keyed, Limit, Lock, Lookup, Node, OnConflict, Operator, Scan,
     Slot, Source, SourceKind, Stored, Strength,
@@ -22,7 +22,8 @@ use crate::stack::with_stack;
 
 /// Plans the joins. Also returns whether the rows come in the wanted order.
 pub(super) fn plan_joins(mut joined: Joined, want: Want, slots: &mut Slots) -> (Node, bool) {
-    let first = initializers::take(&mut joined, slots);
+    let mut first = initializers::take(&mut joined, slots);
+    first.extend(constants::take(&mut joined, want, slots));
     let (node, ordered) = Graph::new(joined, 0, slots).build(want, slots);
     (initializers::put_before(first, node), ordered)
 }
@@ -296,6 +297,7 @@ fn scan(
         saves_sort: access.saves_sort,
         covering,
         filter: topic::guarded(visible, Expr::all(conditions)),
+        residual: Default::default(),
         lock,
         limit,
         options: access.options,

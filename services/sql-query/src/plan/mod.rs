@@ -12,11 +12,12 @@
 //! can change. `work` estimates both plans.
 //!
 //! An index only narrows what is read. Every condition is still checked on each row, so a range
-//! that is too wide costs time but cannot change a result.
+//! that is too wide costs time but cannot change a result. The one exception is in `ir/residual.rs`.
 
 mod access;
 pub(crate) mod assumptions;
 mod block;
+mod constants;
 mod copy;
 mod correlation;
 pub(crate) mod cost;
@@ -26,6 +27,7 @@ mod extremes;
 mod graph;
 mod initializers;
 mod join;
+mod json_keys;
 mod keyed;
 mod membership;
 mod order;

@@ -35,6 +35,8 @@ pub(super) struct Want<'a> {
     /// The limit that applies if that order is kept, and the rows that it is estimated to take.
     pub limit: Option<&'a Limit>,
     pub rows: Option<f64>,
+    /// If the limit counts groups of rows: how many groups there are at most.
+    pub groups: Option<f64>,
     /// Whether the join may be opened more than once, and how often it is estimated to be.
     pub repeated: bool,
     pub opens: f64,
@@ -43,7 +45,7 @@ pub(super) struct Want<'a> {
 impl<'a> Want<'a> {
     /// All rows, once, in any order.
     pub const ALL: Want<'static> =
-        Want { order: &[], limit: None, rows: None, repeated: false, opens: 1.0 };
+        Want { order: &[], limit: None, rows: None, groups: None, repeated: false, opens: 1.0 };
 
     pub fn new(
         order: &'a [SortKey],
@@ -53,7 +55,7 @@ impl<'a> Want<'a> {
     ) -> Self {
         let (rows, opens) =
             (limit.map(|limit| limit.estimate(slots)), if repeated { OPENS_ASSUMED } else { 1.0 });
-        Want { order, limit, rows, repeated, opens }
+        Want { order, limit, rows, groups: None, repeated, opens }
     }
 
     /// What is asked of the inner side of another join.
@@ -118,7 +120,8 @@ impl Graph {
             return sorted;
         }
         let risk = if self.members.len() > 1 { LIMIT_RISK } else { 1.0 };
-        let share = want.rows.map_or(1.0, |wanted| (risk * wanted / sorted.rows).min(1.0));
+        let counted = want.groups.map_or(sorted.rows, |groups| groups.min(sorted.rows));
+        let share = want.rows.map_or(1.0, |wanted| (risk * wanted / counted).min(1.0));
         let sorting = want.opens * sorted.rows * SORT_COST;
         let is_better = |ordered: &Order| {
             want.order.is_empty()

@@ -7,7 +7,9 @@ use sql_types::work::{report, spend};
 use sql_types::{Charset, Collation, Comparator, Context, Kind, Type, Value, key};
 
 use super::plain::are_keys;
-use crate::ir::{Bound, Choice, Comparison, Expr, InColumn, Op, Probe, Slot, Stored, Subquery};
+use crate::ir::{
+    Bound, Choice, Comparison, Expr, InColumn, JsonKey, Op, Probe, Slot, Stored, Subquery,
+};
 use crate::layout::{Layout, PRIMARY, Part};
 
 const CONDITION_WORK: usize = 100;
@@ -92,6 +94,10 @@ impl Matcher<'_> {
     pub fn branches(&self, condition: &Expr) -> Option<Vec<Restrictions>> {
         let any = match (&condition.op, condition.as_call()) {
             (Op::Or, _) => condition,
+            (Op::InList(list), _) if let [text] = &condition.args[..] => {
+                return self.json_branches(text, &list.items);
+            }
+            (_, Some(("in", [text, values @ ..]))) => return self.json_branches(text, values),
             (Op::InList(list), _) => list.spelled_out.as_ref()?,
             (_, Some(("not", [test]))) => return self.outside(test),
             _ => return None,
@@ -113,6 +119,24 @@ impl Matcher<'_> {
             }
         }
         Some(branches)
+    }
+
+    /// Returns a branch for each value of an IN, if its left side is a text from JSON that has a key.
+    fn json_branches(&self, text: &Expr, values: &[Expr]) -> Option<Vec<Restrictions>> {
+        let branch = |value| {
+            spend(CONDITION_WORK).ok()?;
+            Some(self.json_restrictions(text, value)).filter(|all| !all.is_empty())
+        };
+        values.iter().map(branch).collect()
+    }
+
+    /// Returns what `text = value` says about the columns that are generated from `text`.
+    fn json_restrictions(&self, text: &Expr, value: &Expr) -> Restrictions {
+        let of_key = |key: &JsonKey| {
+            let (column, all) = (key.column, key.restrict(self.own.start, text, value));
+            all.into_iter().flatten().map(move |restriction| (column, restriction))
+        };
+        self.table.json_keys.iter().flat_map(of_key).collect()
     }
 
     /// Returns the branches of the OR in `a = 1 AND (b > 2 OR …)`, if one index has all columns.
@@ -374,7 +398,12 @@ impl Matcher<'_> {
             Comparison::Equal => self.is_equality_key(*column, value),
             _ => self.is_key(*column, value),
         };
-        let Some(column) = self.column(left).filter(is_key) else { return };
+        let Some(column) = self.column(left).filter(is_key) else {
+            if comparison == Comparison::Equal {
+                out.extend(self.json_restrictions(left, value));
+            }
+            return;
+        };
         let (value, inclusive) = (value.clone(), comparison.holds(std::cmp::Ordering::Equal));
         let restriction = match comparison {
             Comparison::Equal => Restriction::Equal(Choice::List(vec![value])),

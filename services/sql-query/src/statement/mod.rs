@@ -2,6 +2,7 @@
 
 mod estimate;
 mod explain;
+mod template;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,14 +15,14 @@ use sql_types::work::spend;
 use sql_types::{Context, Error, Kind, Level, Result, SqlMode, Type, Value};
 
 use crate::bind::{
-    Binder, Bindings, BoundCall, Usage, different_widths, parameter_type, result_type,
-    returned_form, sent_type,
+    Binder, Bindings, BoundCall, Guards, Literals, Usage, different_widths, parameter_type,
+    result_type, returned_form, sent_type,
 };
 use crate::dml::{bind_change, bind_insert};
 use crate::exec::{Cursor, Run};
 use crate::ir::{Block, Expr, Item, Limit, Lock, Node, Operator, Rows};
 use crate::narrow::{self, Inputs, Verdict};
-use crate::plan::assumptions::Assumptions;
+use crate::plan::assumptions::{Assumptions, Varying};
 use crate::plan::plan_block;
 use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
@@ -32,11 +33,14 @@ use crate::syntax::statement::{
 };
 use crate::write::{ChangePlan, InsertPlan, NewRows, OnDuplicate, TableWriter};
 
+pub use template::Pattern;
+
 const LARGE_ROW_BYTES: usize = 64 << 10;
+const SLOT_BYTES: usize = 256;
 
 /// Parses a query, INSERT, REPLACE, UPDATE, DELETE or DO, or the EXPLAIN of one.
 pub fn parse(sql: &[u8], mode: SqlMode) -> Result<Statement> {
-    parse_statement(sql, mode).map(|syntax| Statement(syntax, None, Role::Whole))
+    parse_statement(sql, mode, &[]).map(|syntax| Statement(syntax, None, Role::Whole))
 }
 
 /// Evaluates one expression, which may contain subqueries.
@@ -84,6 +88,8 @@ pub struct Plan {
     forces_index: bool,
     /// The types of the parameters that it was made for.
     parameters: Vec<Type>,
+    /// For a template: the literals that it serves instead.
+    guards: Option<Guards>,
     collation: sql_types::Collation,
     reusable: bool,
     assumptions: Assumptions,
@@ -185,7 +191,13 @@ impl Statement {
         cx: &Context,
         parameters: &[Value],
     ) -> Result<Plan> {
-        let mut bindings = Bindings::new(parameter_types(parameters, cx), self.0.found.assigns);
+        let is_template = self.is_template();
+        let mut bindings = Bindings::new(Vec::new(), self.0.found.assigns);
+        match is_template {
+            true => bindings.literals = Literals::new(parameters.to_vec()),
+            false => bindings.parameters = parameter_types(parameters, cx),
+        }
+        let warnings = cx.warning_count();
         bindings.slots.known = crate::plan::selectivity::Known::new(parameters, cx);
         let action = with_stack(|| self.bind(session, cx, &mut bindings))?;
         // An interrupted planner has cut its search short, and that plan must not be kept.
@@ -198,7 +210,15 @@ impl Statement {
             bindings.usage.named.values_mut().for_each(|written| *written = false);
             bindings.usage.locks_for_update = false;
         }
-        let assumptions = Assumptions::of(&mut bindings.slots, !parameters.is_empty(), cx);
+        let varying = match () {
+            () if parameters.is_empty() => Varying::Nothing,
+            () if bindings.uses.len() == 1 && action.looks_up_one_row() => Varying::Nothing,
+            () if is_template => Varying::Literals,
+            () => Varying::Parameters,
+        };
+        let assumptions = Assumptions::of(&mut bindings.slots, varying, cx);
+        // Each text gets the warnings of planning.
+        let has_warned = is_template && cx.warning_count() > warnings;
         Ok(Plan {
             action,
             explain: self.0.explain.map(|format| (format, explain::columns(format))),
@@ -210,7 +230,8 @@ impl Statement {
             forces_index: estimate::forces_index(&self.0.body),
             parameters: bindings.parameters,
             collation: cx.collation,
-            reusable: !bindings.effects.reads_variables,
+            guards: is_template.then(|| bindings.literals.into_guards()),
+            reusable: !bindings.effects.reads_variables && !has_warned,
             assumptions,
             time_limit: self.0.found.time_limit,
         })
@@ -282,6 +303,24 @@ impl Statement {
                 Action::Query(Query { rows, limited, counted, into })
             }
         })
+    }
+}
+
+impl Action {
+    /// Returns whether its rows are those of one unique key. Its subqueries may read more.
+    fn looks_up_one_row(&self) -> bool {
+        let mut node = match self {
+            Action::Query(query) => &query.rows.node,
+            Action::Change(change) => &change.node,
+            Action::Insert(_) | Action::Do(_) => return false,
+        };
+        loop {
+            node = match &node.operator {
+                Operator::Limit { input, .. } | Operator::Guard { input, .. } => input,
+                Operator::Scan(scan) => return scan.finds_one_row(),
+                _ => return false,
+            };
+        }
     }
 }
 
@@ -389,9 +428,24 @@ impl Plan {
     /// catalog, the privileges, the default database, `sql_mode` and the collation are unchanged.
     pub fn accepts(&self, parameters: &[Value]) -> bool {
         let types = parameters.iter().map(|value| parameter_type(value, self.collation));
-        self.reusable
-            && types.eq(self.parameters.iter().cloned())
-            && self.assumptions.hold(parameters)
+        let are_alike = match &self.guards {
+            Some(guards) => guards.admit(parameters),
+            None => types.eq(self.parameters.iter().cloned()),
+        };
+        self.reusable && are_alike && self.assumptions.hold(parameters)
+    }
+
+    /// Returns whether other sizes of its tables could make another plan better.
+    pub fn depends_on_sizes(&self) -> bool {
+        let inserts_values =
+            matches!(self.action, Action::Insert(InsertPlan { rows: NewRows::Values { .. }, .. }));
+        self.usage.named.len() > 1 || !(inserts_values || self.action.looks_up_one_row())
+    }
+
+    /// Estimates the memory that it takes beyond that of its statement.
+    pub fn bytes(&self) -> usize {
+        let columns = self.usage.tables.iter().map(|(table, _)| table.columns.len());
+        SLOT_BYTES * (self.slot_count + columns.sum::<usize>())
     }
 
     /// Runs the statement. After a failure, the caller rolls back to the statement's savepoint.

@@ -149,9 +149,9 @@ fn infix(parser: &mut Parser, left: Expr, name: &'static str, level: Level) -> R
         "is" => return is_test(parser, left),
         "in" => return in_test(parser, left),
         "between" => {
-            let low = above(parser, level)?;
+            let low = parser.operand(|parser| above(parser, level))?;
             parser.expect("AND")?;
-            vec![left, low, above(parser, Level::Comparison)?]
+            vec![left, low, parser.operand(|parser| above(parser, Level::Comparison))?]
         }
         "like" => {
             let mut operands = vec![left, above(parser, level)?];
@@ -174,6 +174,9 @@ fn infix(parser: &mut Parser, left: Expr, name: &'static str, level: Level) -> R
         {
             return Ok(quantified(left, name, word == "ALL", subquery(parser)?));
         }
+        _ if matches!(level, Level::Comparison | Level::Sum) => {
+            vec![left, parser.operand(|parser| above(parser, level))?]
+        }
         _ => vec![left, above(parser, level)?],
     };
     Ok(Expr::call(name, operands))
@@ -194,7 +197,7 @@ fn is_test(parser: &mut Parser, operand: Expr) -> Result<Expr> {
 
 /// Parses what follows IN.
 fn in_test(parser: &mut Parser, left: Expr) -> Result<Expr> {
-    let mut list = values_or_subquery(parser)?;
+    let mut list = values_or_subquery(parser, |parser| parser.operand(expression))?;
     if let [Expr::Subquery(_)] = list[..]
         && let Some(Expr::Subquery(query)) = list.pop()
     {
@@ -205,12 +208,15 @@ fn in_test(parser: &mut Parser, left: Expr) -> Result<Expr> {
 }
 
 /// Parses expressions in parentheses. A subquery is a list of one.
-fn values_or_subquery(parser: &mut Parser) -> Result<Vec<Expr>> {
+fn values_or_subquery(
+    parser: &mut Parser,
+    value: fn(&mut Parser) -> Result<Expr>,
+) -> Result<Vec<Expr>> {
     if starts_query(parser, 1) {
         return Ok(vec![Expr::Subquery(subquery(parser)?)]);
     }
     parser.in_parentheses(|parser| {
-        let mut list = parser.list(expression)?;
+        let mut list = parser.list(value)?;
         // Only now does `((SELECT 1) UNION …)` differ from `((SELECT 1) + 1)`.
         if matches!(list[..], [Expr::Subquery(_)])
             && continues_query(parser)
@@ -223,7 +229,7 @@ fn values_or_subquery(parser: &mut Parser) -> Result<Vec<Expr>> {
 }
 
 fn parenthesized(parser: &mut Parser) -> Result<Expr> {
-    let mut list = values_or_subquery(parser)?;
+    let mut list = values_or_subquery(parser, expression)?;
     Ok(if list.len() == 1 { list.remove(0) } else { Expr::Row(list) })
 }
 

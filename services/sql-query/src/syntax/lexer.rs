@@ -78,6 +78,12 @@ pub fn comment_starts(sql: &[u8], mode: SqlMode) -> Result<Vec<usize>> {
     Ok(tokens.lexer.comments.unwrap_or_default())
 }
 
+/// The content and the end of the string whose quote stands at `start`.
+pub(super) fn string_at(sql: &[u8], start: usize, mode: SqlMode) -> Option<(Vec<u8>, usize)> {
+    let mut lexer = Lexer { at: start, ..tokens(sql, mode).lexer };
+    Some((lexer.string().ok()?, lexer.at))
+}
+
 /// The result of [`tokens`].
 pub struct Tokens<'a> {
     lexer: Lexer<'a>,
@@ -361,7 +367,7 @@ impl<'a> Lexer<'a> {
     }
 }
 
-fn is_name_byte(byte: u8) -> bool {
+pub(super) fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
 }
 

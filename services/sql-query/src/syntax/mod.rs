@@ -14,6 +14,7 @@ mod expression;
 mod hints;
 mod lexer;
 mod multibyte;
+mod outline;
 mod parser;
 mod portable;
 mod query;
@@ -28,6 +29,7 @@ pub(crate) mod tree;
 use sql_types::Error;
 
 pub use lexer::{Tokens, VERSION, comment_starts, tokenize, tokens};
+pub use outline::Outline;
 pub use portable::portable;
 pub use reserved::is_reserved;
 pub use token::{Token, TokenWithSpan, Word, byte_range, string_bytes};

@@ -16,7 +16,7 @@ use sql_types::{Error, Result, SqlMode};
 
 use super::statement::IntoTarget;
 use super::token::{Span, Token, TokenWithSpan, Word, bare_word, is_word};
-use super::tree::{Ident, Literal, Path};
+use super::tree::{Expr, Ident, Literal, Path};
 use super::{DEPTH_MAX, Tokens, is_reserved, syntax_error, tokens, too_deep};
 
 /// The longest sequence that decides anything is `database.table.*`.
@@ -41,8 +41,11 @@ pub(crate) struct Found {
     /// Whether it contains `:=`, so that user variables may change while it runs.
     pub assigns: bool,
     pub time_limit: Option<Duration>,
-    /// The memory of the tree.
-    pub charge: Charge,
+    pub is_template: bool,
+    /// In a template: the place of each literal of the outline, and whether it may vary.
+    pub literals: Vec<(Range<usize>, bool)>,
+    /// The memory of the tree, once that is complete.
+    pub charge: Option<Charge>,
 }
 
 /// What bounds the size and the depth of the tree.
@@ -79,6 +82,7 @@ pub(super) struct Parser<'a> {
     ahead: VecDeque<TokenWithSpan>,
     /// Why the tokens have ended early. It replaces the result of the parse.
     failure: Option<Error>,
+    charge: Charge,
 }
 
 /// Parses all of `sql` but the `skipped` bytes, which begin at the end of a token.
@@ -92,13 +96,14 @@ pub(super) fn parse_all<T>(
     let mut parser = Parser {
         sql,
         mode,
-        found: Found { charge: memory::charge(LITERAL_COPIES * text_bytes)?, ..Found::default() },
+        found: Found::default(),
         counts: Counts::default(),
         end: 0,
         source: tokens(sql, mode),
         skipped,
         ahead: VecDeque::with_capacity(LOOKAHEAD),
         failure: None,
+        charge: memory::charge(LITERAL_COPIES * text_bytes)?,
     };
     let whole = || {
         parser.fill();
@@ -111,9 +116,9 @@ pub(super) fn parse_all<T>(
         stacker::maybe_grow(STACK_BYTES_MIN + STACK_BYTES_MIN / 2, STACK_BYTES, whole)
     })?;
     let parsed = parser.failure.map_or(parsed, Err)?;
-    parser.found.charge.shrink(text_bytes);
-    parser.found.charge.grow(TOKEN_BYTES * (parser.counts.tokens % TOKEN_BATCH))?;
-    Ok((parsed, parser.found))
+    parser.charge.shrink(text_bytes);
+    parser.charge.grow(TOKEN_BYTES * (parser.counts.tokens % TOKEN_BATCH))?;
+    Ok((parsed, Found { charge: Some(parser.charge), ..parser.found }))
 }
 
 /// Runs one level of the recursion, on a new stack if little is left.
@@ -308,6 +313,29 @@ impl Parser<'_> {
         })
     }
 
+    /// Parses an operand. If it is nothing but a literal of the outline, that may vary.
+    pub fn operand(&mut self, parse: impl FnOnce(&mut Self) -> Result<Expr>) -> Result<Expr> {
+        let (start, operand) = (self.start(), parse(self)?);
+        let literals = &mut self.found.literals;
+        match (&operand, literals.binary_search_by_key(&start, |(place, _)| place.start)) {
+            (Expr::Literal(Literal::Number(_) | Literal::Text(_)), Ok(at))
+                if literals[at].0.end == self.end =>
+            {
+                literals[at].1 = true;
+                Ok(Expr::Literal(Literal::Varying(at)))
+            }
+            _ => Ok(operand),
+        }
+    }
+
+    /// Keeps the literals since `start` from varying, because their text is a part of the tree.
+    pub fn fix_literals(&mut self, start: usize) {
+        let literals = &mut self.found.literals;
+        let first = literals.partition_point(|(place, _)| place.start < start);
+        let own = literals[first..].iter_mut().take_while(|(place, _)| place.start < self.end);
+        own.for_each(|(_, varies)| *varies = false);
+    }
+
     pub fn sees_string(&self) -> bool {
         matches!(self.peek(), Token::SingleQuotedString(_) | Token::ByteString(_))
     }
@@ -339,7 +367,7 @@ impl Parser<'_> {
         counts.tokens += 1;
         if counts.tokens.is_multiple_of(TOKEN_BATCH) {
             spend(TOKEN_WORK * TOKEN_BATCH)?;
-            self.found.charge.grow(TOKEN_BYTES * TOKEN_BATCH)?;
+            self.charge.grow(TOKEN_BYTES * TOKEN_BATCH)?;
         }
         Ok(())
     }

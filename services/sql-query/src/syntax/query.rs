@@ -98,7 +98,7 @@ pub(super) fn order_by(parser: &mut Parser) -> Result<Vec<OrderKey>> {
 pub(super) fn rows(parser: &mut Parser) -> Result<Vec<Vec<Expr>>> {
     parser.list(|parser| {
         parser.take("ROW");
-        parser.group_or_empty(expression)
+        parser.group_or_empty(|parser| parser.operand(expression))
     })
 }
 
@@ -252,6 +252,7 @@ fn item(parser: &mut Parser) -> Result<SelectItem> {
     } else if is_explicit {
         return Err(parser.error());
     } else {
+        parser.fix_literals(start);
         let typed = parser.sql.get(start..span.end.min(start + TYPED_BYTES_MAX));
         ItemName::Typed(String::from_utf8_lossy(typed.unwrap_or_default()).into_owned())
     };

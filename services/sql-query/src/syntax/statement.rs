@@ -1,5 +1,6 @@
 //! The statements that read and change rows.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use resources::memory::Charge;
@@ -85,11 +86,18 @@ pub(crate) enum Action {
     Delete(Vec<Path>),
 }
 
-pub(crate) fn parse_statement(sql: &[u8], mode: SqlMode) -> Result<Syntax> {
+/// `literals` are the places of those that may vary, if the statement is to be a template.
+pub(crate) fn parse_statement(
+    sql: &[u8],
+    mode: SqlMode,
+    literals: &[Range<usize>],
+) -> Result<Syntax> {
     let bulk = BulkRows::find(sql, mode)?;
     let skipped = bulk.as_ref().map_or(0..0, |rows| rows.place.clone());
-    let ((explain, mut body), found) =
-        parse_all(sql, skipped, mode, |parser| Ok((explain(parser)?, body(parser)?)))?;
+    let ((explain, mut body), found) = parse_all(sql, skipped, mode, |parser| {
+        parser.found.literals = literals.iter().map(|place| (place.clone(), false)).collect();
+        Ok((explain(parser)?, body(parser)?))
+    })?;
     if let Some(bulk) = bulk {
         match &mut body {
             Body::Insert(insert) if matches!(insert.source, InsertSource::Rows(_)) => {
@@ -107,7 +115,7 @@ pub(crate) fn parse_statement(sql: &[u8], mode: SqlMode) -> Result<Syntax> {
 
 /// Parses a chunk of [`BulkRows`].
 pub(crate) fn parse_rows(sql: &[u8], mode: SqlMode) -> Result<(Vec<Vec<Expr>>, Charge)> {
-    parse_all(sql, 0..0, mode, rows).map(|(rows, found)| (rows, found.charge))
+    parse_all(sql, 0..0, mode, rows).map(|(rows, found)| (rows, found.charge.unwrap_or_default()))
 }
 
 pub(crate) fn parse_query(sql: &[u8], mode: SqlMode) -> Result<Box<Query>> {
@@ -275,5 +283,5 @@ fn assignment(parser: &mut Parser) -> Result<(Path, Expr)> {
     if !parser.take_token(&Token::Assignment) {
         parser.expect_token(&Token::Eq)?;
     }
-    Ok((column, expression(parser)?))
+    Ok((column, parser.operand(expression)?))
 }

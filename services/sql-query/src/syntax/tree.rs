@@ -65,6 +65,8 @@ pub(crate) enum Literal {
     Bits(Box<str>),
     /// `?`, numbered from 0.
     Parameter(usize),
+    /// In a template: the literal of this number in the outline, whose value comes with each run.
+    Varying(usize),
 }
 
 /// `DATE '…'`, `TIME '…'` or `TIMESTAMP '…'`.

@@ -327,7 +327,7 @@ impl Scan {
             keys.push(key);
             newest.push(Some(Version::decode(stored)?));
         }
-        let values = versions::resolve(self.txn.database(), &keys, newest, pin).await?;
+        let values = versions::resolve(self.client(), &keys, newest, pin).await?;
         let newest = values.iter().map(|value| value.timestamp).fold(0, u64::max);
         let rows = keys.into_iter().zip(values).filter_map(|(key, it)| Some((key, it.bytes?)));
         Ok((rows.collect(), newest))

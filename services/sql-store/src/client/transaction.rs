@@ -650,14 +650,14 @@ impl Transaction {
         {
             let tail = locked(&client.tail);
             for (key, value) in keys.iter().zip(&mut *values).filter(|(_, value)| value.is_none()) {
-                *value = tail.get(key, timestamp).map(&mut take);
+                *value = tail.get(key, timestamp, !is_newest).map(&mut take);
                 missing.extend(value.is_none().then(|| key.clone()));
             }
         }
         if !missing.is_empty() {
             let found = Box::pin(async {
                 let stored = versions::newest(&client.db, &missing).await?;
-                versions::resolve(&client.db, &missing, stored, &pin).await
+                versions::resolve(client, &missing, stored, &pin).await
             });
             let found = found.await?;
             if !is_newest || keys.len() <= KEYS_KEPT_MAX {

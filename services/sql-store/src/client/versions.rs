@@ -4,13 +4,15 @@
 //! snapshot. It was moved aside no later than it was replaced, so the reads need not be atomic.
 
 use crate::client::tail::Value;
-use crate::client::{Pin, snapshot_lost};
-use crate::layout::{self, BUCKET, Field, Undo, Version, undo};
-use crate::{KEY_BYTES_MAX, Result};
+use crate::client::{Client, Pin, snapshot_lost};
+use crate::layout::undo::{Replaced, UndoReader};
+use crate::layout::{self, BUCKET, Field, Undo, Version};
+use crate::{KEY_BYTES_MAX, Result, locked};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use handle::Pending;
 use handle::db::{Database, Range};
+use std::sync::Arc;
 
 /// How often a key is read again because the version that was found has been rolled back.
 const ROLLBACKS_MET_MAX: usize = 2;
@@ -26,26 +28,27 @@ pub async fn newest(db: &Database, keys: &[Bytes]) -> Result<Vec<Option<Version>
 
 /// The values of keys at a snapshot, given their newest versions.
 pub async fn resolve(
-    db: &Database,
+    client: &Client,
     keys: &[Bytes],
     mut versions: Vec<Option<Version>>,
     pin: &Pin,
 ) -> Result<Vec<Value>> {
     let timestamp = pin.snapshot.timestamp;
     if versions.iter().flatten().any(|version| version.timestamp > timestamp) {
-        go_back(db, keys, &mut versions, timestamp).await?;
+        go_back(client, keys, &mut versions, timestamp).await?;
     }
     let value = |Version { timestamp, value, .. }| Value { timestamp, bytes: value };
     Ok(versions.into_iter().map(|version| version.map(value).unwrap_or_default()).collect())
 }
 
 fn go_back<'a>(
-    db: &'a Database,
+    client: &'a Client,
     keys: &'a [Bytes],
     versions: &'a mut [Option<Version>],
     timestamp: u64,
 ) -> Pending<'a, Result<()>> {
     Box::pin(async move {
+        let db = &client.db;
         // Most keys were replaced only once, and one request fetches all of those.
         for _ in 0..=ROLLBACKS_MET_MAX {
             let (late, mut rolled_back) = (too_new(versions, timestamp, Undo::Key), Vec::new());
@@ -65,7 +68,7 @@ fn go_back<'a>(
                 versions[index] = version;
             }
         }
-        follow_blocks(db, keys, versions, timestamp).await?;
+        follow_blocks(client, keys, versions, timestamp).await?;
         for late in too_new(versions, timestamp, Undo::Key).chunks(SEARCHES_AT_ONCE) {
             let searches = late.iter().map(|(index, _)| search(db, &keys[*index], timestamp));
             for ((index, _), found) in late.iter().zip(try_join_all(searches).await?) {
@@ -73,7 +76,7 @@ fn go_back<'a>(
             }
         }
         // The search has passed all undo keys, and only large transactions can have come before them.
-        follow_blocks(db, keys, versions, timestamp).await?;
+        follow_blocks(client, keys, versions, timestamp).await?;
         if too_new(versions, timestamp, Undo::Key).is_empty() {
             Ok(())
         } else {
@@ -84,7 +87,7 @@ fn go_back<'a>(
 
 /// Replaces the versions of large transactions that are too new.
 async fn follow_blocks(
-    db: &Database,
+    client: &Client,
     keys: &[Bytes],
     versions: &mut [Option<Version>],
     timestamp: u64,
@@ -96,10 +99,17 @@ async fn follow_blocks(
         }
         late.sort_by_key(|(index, at)| (*at, &keys[*index]));
         for late in late.chunk_by(|one, other| one.1 == other.1) {
-            let wanted = Vec::from_iter(late.iter().map(|(index, _)| &keys[*index]));
-            let found = undo::read(db, late[0].1, &wanted).await?.ok_or_else(snapshot_lost)?;
-            for ((index, _), version) in late.iter().zip(found) {
-                versions[*index] = Some(Version::decode(version)?);
+            let (mut reader, mut block) = (UndoReader::new(&client.db, late[0].1), Arc::default());
+            for &(index, at) in late {
+                let key = &keys[index];
+                let in_block = |block: &Arc<[Replaced]>| Replaced::find(block, key).cloned();
+                let mut found = in_block(&block).or_else(|| locked(&client.tail).undo.get(at, key));
+                if found.is_none() {
+                    block = reader.block_of(key).await?.ok_or_else(snapshot_lost)?.into();
+                    locked(&client.tail).undo.insert(at, Arc::clone(&block));
+                    found = in_block(&block);
+                }
+                versions[index] = Some(Version::decode(found.ok_or_else(snapshot_lost)?)?);
             }
         }
     }

@@ -8,9 +8,12 @@ use crate::layout::{self, BUCKET, Decoded, Field, UNDO_BLOCKS, fields};
 use crate::{Options, Result};
 use bytes::Bytes;
 use handle::db::{Database, Range};
+use std::collections::VecDeque;
 
 /// A block has up to this part of a chunk, since a read of one row fetches all of it.
 const BLOCKS_IN_CHUNK: usize = 32;
+/// A reader of many rows fetches up to so many blocks at once.
+const BLOCKS_AHEAD_MAX: usize = 16;
 
 /// An entry of a block.
 pub struct Replaced {
@@ -20,6 +23,13 @@ pub struct Replaced {
 }
 
 fields!(Replaced: key, version, is_deleted);
+
+impl Replaced {
+    /// The version of a key in a block.
+    pub fn find<'a>(block: &'a [Replaced], key: &Bytes) -> Option<&'a Bytes> {
+        block.binary_search_by(|entry| entry.key.cmp(key)).ok().map(|at| &block[at].version)
+    }
+}
 
 /// Takes the replaced versions of one transaction in the order of their keys.
 pub struct UndoWriter<'a> {
@@ -69,27 +79,46 @@ impl<'a> UndoWriter<'a> {
     }
 }
 
-/// The versions that the transaction of a timestamp has replaced, for keys in ascending order. Returns
-/// `None` if they have been collected.
-pub async fn read(db: &Database, timestamp: u64, keys: &[&Bytes]) -> Result<Option<Vec<Bytes>>> {
-    let (mut versions, mut block) = (Vec::with_capacity(keys.len()), Vec::<Replaced>::new());
-    for key in keys {
-        let end = layout::numbered(UNDO_BLOCKS, &[timestamp + 1]);
-        let mut later = None;
-        let at = loop {
-            if let Ok(at) = block.binary_search_by(|entry| entry.key.cmp(key)) {
-                break at;
-            }
-            let blocks = later.unwrap_or_else(|| Range::between(block_key(timestamp, key), &end));
-            let Some((found, stored)) = db.range(&BUCKET, &blocks.clone().limit(1)).await?.pop()
-            else {
-                return Ok(None);
-            };
-            (later, block) = (Some(blocks.after(found)), decode(stored)?);
-        };
-        versions.push(block[at].version.clone());
+/// Reads the blocks of one transaction in the order of their keys.
+pub struct UndoReader<'a> {
+    db: &'a Database,
+    timestamp: u64,
+    /// Blocks that were fetched before they were needed, each with its key.
+    ahead: VecDeque<(Bytes, Bytes)>,
+    /// How many blocks the next request takes. It grows while all are used.
+    count: usize,
+}
+
+impl<'a> UndoReader<'a> {
+    pub fn new(db: &'a Database, timestamp: u64) -> Self {
+        UndoReader { db, timestamp, ahead: VecDeque::new(), count: 1 }
     }
-    Ok(Some(versions))
+
+    /// The block that has a key, or `None` if it has been collected. Keys come in ascending order.
+    pub async fn block_of(&mut self, key: &Bytes) -> Result<Option<Vec<Replaced>>> {
+        let first = block_key(self.timestamp, key);
+        let mut rest = Range::between(&first, layout::numbered(UNDO_BLOCKS, &[self.timestamp + 1]));
+        // Where blocks overlap, the key may lie in one that an earlier call has passed.
+        let mut is_from_ahead = !self.ahead.is_empty();
+        loop {
+            while self.ahead.pop_front_if(|(found, _)| *found < first).is_some() {
+                self.count = (self.count / 2).max(1);
+            }
+            if self.ahead.is_empty() {
+                self.ahead = self.db.range(&BUCKET, &rest.clone().limit(self.count)).await?.into();
+                (self.count, is_from_ahead) = ((2 * self.count).min(BLOCKS_AHEAD_MAX), false);
+            }
+            let Some((found, stored)) = self.ahead.pop_front() else { return Ok(None) };
+            let block = decode(stored)?;
+            if Replaced::find(&block, key).is_some() {
+                return Ok(Some(block));
+            } else if is_from_ahead {
+                self.ahead.clear();
+            } else {
+                rest = rest.after(found);
+            }
+        }
+    }
 }
 
 pub fn decode(block: Bytes) -> Decoded<Vec<Replaced>> {

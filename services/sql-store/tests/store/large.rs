@@ -1,7 +1,7 @@
 //! Large transactions beside other commits.
 
 use crate::clock::{database, run, run_seed, sleep, slow_world, world};
-use crate::transactions::{MINUTE, all, b, get, stored};
+use crate::transactions::{MINUTE, all, b, get, metric, stored};
 use futures_util::FutureExt;
 use handle::Task;
 use handle::db::{Bucket, Database, Memory, Range};
@@ -315,5 +315,27 @@ fn deep_a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
         let [record] = &records_of_locks(&store).await[..] else { panic!("not one record") };
         store.database().delete(&ELECTIONS, record).await.unwrap();
         assert_eq!(get(&store.begin(RepeatableRead), "t/7999").await, Some(b("new")));
+    });
+}
+
+#[test]
+fn an_old_snapshot_reads_each_block_of_replaced_rows_once() {
+    run(async {
+        let (options, registry) = (Options { step_bytes: 8_000, ..options() }, Default::default());
+        let store = Store::new(database(), None, Options { step_rows: 100, ..options }, &registry);
+        start_applier(&store).await;
+        write(&store.session(), "t", ROWS, "old").await;
+        let reader = store.begin(RepeatableRead);
+        reader.snapshot().await.unwrap();
+        for _ in 0..3 {
+            write(&store.session(), "t", ROWS, "new").await;
+        }
+        for first in 0..10 {
+            let keys = Vec::from_iter((first..ROWS).step_by(10).map(|it| b(format!("t/{it:04}"))));
+            let values = reader.get_many(&keys, View::Snapshot).await.unwrap();
+            assert_eq!(values, vec![Some(b("old")); keys.len()]);
+        }
+        let blocks = stored(store.database(), "v").await as u64;
+        assert_eq!((metric(&registry, "undo_blocks_read"), blocks > 30), (blocks, true));
     });
 }

@@ -50,7 +50,7 @@ async fn check(txn: &Transaction, model: &Model, draw: impl Fn(u64) -> u64) {
     }
     let scan = txn.scan(range.clone(), direction, View::Snapshot).expecting(1 << draw(10));
     assert!(scan.collect().await.unwrap() == expected, "{range:?}, {direction:?}");
-    let hot = draw(20);
+    let hot = draw([20, KEYS][draw(2) as usize]);
     assert_eq!(get(txn, &format!("k{hot:04}")).await.as_ref(), model.get(&key(hot)));
 }
 
@@ -155,4 +155,25 @@ fn close_ranges_share_requests_and_distant_ones_waste_only_one() {
             assert!(metric("\"miss\"") <= requests, "{distance}: {}", metric("\"miss\""));
         });
     }
+}
+
+#[test]
+fn overlapping_ranges_fill_the_cache_and_stay_in_it_across_writes() {
+    run(async {
+        let (store, metric) = filled(64 << 20).await;
+        let read_all = async || {
+            for first in (0..290).map(|at| at * 97 % 290 * 10) {
+                assert_eq!(count(&store, between(first, first + 110)).await, 110);
+            }
+        };
+        read_all().await;
+        let requests = metric("\"miss\"");
+        for round in 0..5 {
+            let rows = (0..KEYS).step_by(100).map(|number| (number + round, Some(b("new"))));
+            write(&store, rows.collect(), &mut Model::new()).await;
+            sleep(MINUTE).await;
+        }
+        read_all().await;
+        assert_eq!([metric("\"miss\""), metric("tail_bytes")], [requests, 0]);
+    });
 }

@@ -153,6 +153,9 @@ impl Scheme {
         let (padding, mut spaces) = (self.space(), 0);
         for level in 0..self.levels() {
             for piece in self.pieces(text, PIECE_BYTES) {
+                if spaces == 0 && self.put_ascii(piece, level, out, meter)? {
+                    continue;
+                }
                 let (mut buffer, long) = ([0; COMPARED_BYTES], OnceCell::new());
                 let weights = self.weigh_ascii(piece, level, &mut buffer).unwrap_or_else(|| {
                     long.get_or_init(|| self.weights(piece, level, charset)).as_slice()
@@ -183,6 +186,37 @@ impl Scheme {
             }
         }
         Ok(())
+    }
+
+    /// Appends the key of a piece in one pass, if each of its characters is ASCII with one weight and
+    /// no space needs the byte for padding. Otherwise it appends nothing, and returns false.
+    fn put_ascii(
+        self,
+        piece: &[u8],
+        level: usize,
+        out: &mut Vec<u8>,
+        meter: &Meter,
+    ) -> Result<bool> {
+        let (Some(weights), true) = (self.ascii_weights(level), piece.is_ascii()) else {
+            return Ok(false);
+        };
+        let (start, space) = (out.len(), self.space());
+        let weigh = |byte: &u8| weights[usize::from(byte & 0x7F)].filter(|it| Some(*it) != space);
+        let is_complete = if self.has_wide_weights() {
+            out.resize(start + 2 * piece.len(), 0);
+            let mut pairs = out[start..].as_chunks_mut().0.iter_mut().zip(piece);
+            pairs.all(|(key, byte)| weigh(byte).map(|it| *key = it.to_be_bytes()).is_some())
+        } else {
+            out.resize(start + piece.len(), 0);
+            let mut pairs = out[start..].iter_mut().zip(piece);
+            pairs.all(|(key, byte)| weigh(byte).map(|it| *key = it as u8).is_some())
+        };
+        if !is_complete {
+            out.truncate(start);
+            return Ok(false);
+        }
+        meter.spend(WEIGHING_WORK * piece.len())?;
+        meter.add(if space.is_some() { 3 } else { 2 } * piece.len()).map(|()| true)
     }
 
     /// The first-level weight of an ASCII character, if it has exactly one.
@@ -242,15 +276,20 @@ impl Scheme {
         if let Scheme::Uca900(levels) | Scheme::Tailored(_, levels) = self { levels } else { 1 }
     }
 
-    fn put(self, weight: u16, out: &mut Vec<u8>) {
-        if matches!(
+    /// Whether a key has two bytes for each weight.
+    fn has_wide_weights(self) -> bool {
+        matches!(
             self.base(),
             Scheme::General
                 | Scheme::Coded(_)
                 | Scheme::Uca400
                 | Scheme::Uca520
                 | Scheme::Uca900(_)
-        ) {
+        )
+    }
+
+    fn put(self, weight: u16, out: &mut Vec<u8>) {
+        if self.has_wide_weights() {
             out.push((weight >> 8) as u8);
         } else if weight == BEYOND_LATIN1 {
             // These keys have one byte for each weight, so only a run of the highest sorts last.
@@ -487,3 +526,32 @@ static UCA_400: LazyLock<Table> = table!("uca-4.0.0");
 static UCA_520: LazyLock<Table> = table!("uca-5.2.0");
 static UCA_900: [LazyLock<Table>; 3] =
     [table!("uca-9.0.0-level-1"), table!("uca-9.0.0-level-2"), table!("uca-9.0.0-level-3")];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_key_of_ascii_is_made_of_the_same_weights_as_any_other() {
+        let printable = Vec::from_iter(b'!'..=b'~');
+        let singles = Vec::from_iter((0..128).map(|byte| vec![b'a', byte, b'h']));
+        let mut short_ways = 0;
+        for (collation, text) in Collation::ALL.iter().flat_map(|collation| {
+            singles.iter().chain([&printable]).map(move |text| (collation, text))
+        }) {
+            let scheme = collation.scheme();
+            for level in (0..scheme.levels()).filter(|_| scheme != Scheme::Bytes) {
+                let (mut short, mut usual) = (vec![7], vec![7]);
+                let mut is_short = false;
+                Meter::lenient(|meter| {
+                    scheme.put_ascii(text, level, &mut short, meter).map(|it| is_short = it)
+                });
+                let weights = scheme.weights(text, level, collation.charset());
+                weights.into_iter().filter(|_| is_short).for_each(|it| scheme.put(it, &mut usual));
+                assert_eq!(short, usual, "{collation:?}, {text:?}");
+                short_ways += usize::from(is_short);
+            }
+        }
+        assert!(short_ways > 50 * Collation::ALL.len());
+    }
+}

@@ -23,7 +23,7 @@ use sql_topics::tables::Tables;
 use sql_types::Result;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 use write_counts::WriteCounts;
@@ -35,6 +35,9 @@ const SNOWFLAKE_SHIFT: u32 = 22;
 const SNOWFLAKE_BLOCK: u64 = 4096;
 /// The name of the counter from which the blocks come.
 pub const SNOWFLAKE_COUNTER: &[u8] = b"catalog: snowflake ids";
+
+/// The room for templates is this part of the budget for requests.
+const TEMPLATE_PARTS: usize = 8;
 
 /// Called when a node first sees a version of the catalog, to start the work that it asks for.
 pub type CatalogHook = fn(&Arc<Engine>, &Catalog);
@@ -54,6 +57,8 @@ pub struct Engine {
     pub statistics: Statistics,
     pub incidents: Arc<Incidents>,
     pub digests: Arc<Digests>,
+    /// The memory that the sessions may still take for the statements that they were sent as text.
+    pub template_room: AtomicUsize,
     /// The named locks of the schema changes and repairs that this node is ready to take over.
     pub watched: Mutex<BTreeSet<Vec<u8>>>,
     /// The port that the node tells its clients, once a session has been opened.
@@ -85,6 +90,7 @@ impl Engine {
             processes,
             statistics: Statistics::new(context.metrics()),
             digests: Digests::start(&context.peers()),
+            template_room: (context.resources().usage().budget_bytes / TEMPLATE_PARTS).into(),
             watched: Mutex::default(),
             port: OnceCell::new(),
             on_new_catalog,

@@ -79,17 +79,22 @@ impl WriteCounts {
 
     /// The statistics of a table, with the rows that this node has added since, and `more`.
     pub fn current(&self, stored: &StoredTable, more: i64) -> Statistics {
-        let growth = locked(&self.0).tables.get_mut(&stored.table.id).map_or(0, |counts| {
-            let counts = counts.settled(stored);
-            counts.growth + counts.sampling.map_or(0, |(_, growth)| growth)
-        });
         let mut known = stored.statistics.clone().unwrap_or_default();
-        known.rows = known.rows.saturating_add_signed(growth + more);
+        known.rows = self.rows(stored, more);
         if known.sampled_micros > 0 && known.rows > SMALL_ROWS.max(10 * known.rows_at_sample) {
             // The sample says little about so many other rows.
             (known.distinct, known.columns) = Default::default();
         }
         known
+    }
+
+    /// Only the number of rows of those statistics.
+    pub fn rows(&self, stored: &StoredTable, more: i64) -> u64 {
+        let growth = locked(&self.0).tables.get_mut(&stored.table.id).map_or(0, |counts| {
+            let counts = counts.settled(stored);
+            counts.growth + counts.sampling.map_or(0, |(_, growth)| growth)
+        });
+        stored.statistics.as_ref().map_or(0, |it| it.rows).saturating_add_signed(growth + more)
     }
 
     /// Returns up to `most` tables whose wait is over.

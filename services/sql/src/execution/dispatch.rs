@@ -5,11 +5,12 @@ use super::programs::{call, conditions};
 use crate::information_schema::digests;
 use crate::load::Load;
 use crate::results::{Done, ResultSink};
+use crate::session::templates::Taken;
 use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
 use crate::statements::{accounts, lock_tables, roles, set, show, xa};
-use crate::syntax::Statement;
 use crate::syntax::definition::Definition;
 use crate::syntax::show::{Show, Subject};
+use crate::syntax::{Control, Statement};
 use crate::{access, binlog, checksum, ddl, forward, maintenance, query, syntax};
 use futures_util::future::BoxFuture;
 use sql_query::Outcome;
@@ -37,12 +38,28 @@ pub async fn run(
             result
         }
         Statement::Query(query) => query::run_unprepared(session, cx, query, sink).await,
-        Statement::Transaction(control) => {
-            transactions::control(session, control).await.map(|()| Done::Ok(Outcome::default()))
-        }
+        Statement::Transaction(control) => run_control(session, control).await,
         // The rare statements are boxed, which keeps the future of the common ones small.
         _ => run_rare(session, cx, statement, text, sink).await,
     }
+}
+
+/// Runs a text by its template.
+pub async fn run_template(
+    session: &mut Session,
+    cx: &mut Context,
+    Taken { template, values, .. }: &mut Taken,
+    sink: &mut dyn ResultSink,
+) -> Result<Done> {
+    match &template.statement {
+        Statement::Query(it) => query::run(session, cx, it, &mut template.plan, values, sink).await,
+        Statement::Transaction(control) => run_control(session, control).await,
+        _ => Err(Error::internal("this kind of statement has no template")),
+    }
+}
+
+async fn run_control(session: &mut Session, control: &Control) -> Result<Done> {
+    transactions::control(session, control).await.map(|()| Done::Ok(Outcome::default()))
 }
 
 /// Runs a prepared statement with values for its parameters.
@@ -55,6 +72,12 @@ pub async fn run_prepared(
 ) -> Result<Done> {
     if matches!(statement.statement, Statement::Query(_)) {
         return prepared::run_query(session, cx, statement, values, sink).await;
+    }
+    if let Statement::Transaction(control @ (Control::Begin { .. } | Control::End { .. })) =
+        &statement.statement
+        && !forward::is_active(session)
+    {
+        return run_control(session, control).await;
     }
     if matches!(statement.statement, Statement::Call(_)) {
         let (done, outputs) = Box::pin(call_prepared(session, cx, statement, values, sink)).await?;

@@ -1,8 +1,8 @@
 //! Takes a statement from its text to its result.
 //!
-//! [`execute`] makes the statement a request of its node, parses it, shows it in the process
-//! list, checks that the session still has its locks, runs it, and records its warnings and its
-//! duration.
+//! [`execute`] makes the statement a request of its node, parses it or finds its template, shows it
+//! in the process list, checks that the session still has its locks, runs it, and records its
+//! warnings and its duration.
 
 mod dispatch;
 mod prepared;
@@ -17,14 +17,15 @@ use crate::commands::{Counted, Counter};
 use crate::digests::Shape;
 use crate::load::Load;
 use crate::process::TEXT_MAX;
-use crate::redaction;
 use crate::results::{Collected, Counting, Done, ResultSink};
+use crate::session::templates::{Taken, Template};
 use crate::session::{Prepared, Session};
 use crate::syntax::replication::{Command, Transfer};
 use crate::syntax::set::Assignment;
 use crate::syntax::xa::Xa;
 use crate::syntax::{self, Control, Statement};
-use sql_types::{Result, Value};
+use crate::{forward, redaction};
+use sql_types::{Context, Result, Value};
 use std::borrow::Cow;
 use std::pin::pin;
 use std::sync::Arc;
@@ -99,9 +100,23 @@ async fn run(
     let (started, mut cx) = (Instant::now(), session.new_context());
     let sink = &mut Counting { sink, rows: 0 };
     let (text, result, keeps_warnings) = match request {
+        Request::Text(text) if let Some(mut taken) = template(session, text, &cx) => {
+            let Template { statement, shape, counter, .. } = &*taken.template;
+            let shown = begin(session, statement, *counter, text);
+            session.work.shape = Some(Arc::clone(shape));
+            let result = match session.locks.check_before(statement).await {
+                Ok(()) => dispatch::run_template(session, &mut cx, &mut taken, sink).await,
+                Err(error) => Err(error),
+            };
+            if let Some(templates) = &mut session.plans.templates {
+                templates.put_back(taken);
+            }
+            (shown, result, false)
+        }
         Request::Text(text) => match syntax::parse(text, cx.mode) {
             Ok(statement) => {
-                let shown = begin(session, &statement, text);
+                session.engine.statistics.parses.add(1);
+                let shown = begin(session, &statement, counter(&statement, text), text);
                 session.work.shape = Some(Arc::new(Shape::of(text, cx.mode)));
                 let result = match (session.locks.check_before(&statement).await, &statement) {
                     (Err(error), _) => Err(error),
@@ -118,7 +133,8 @@ async fn run(
             Err(error) => (Cow::default(), Err(error), false),
         },
         Request::Prepared(prepared, values) => {
-            begin(session, &prepared.statement, &prepared.text);
+            let Prepared { statement, text, .. } = &*prepared;
+            begin(session, statement, counter(statement, text), text);
             session.work.shape = Some(Arc::clone(&prepared.shape));
             let result = match session.locks.check_before(&prepared.statement).await {
                 Ok(()) => dispatch::run_prepared(session, &mut cx, prepared, values, sink).await,
@@ -144,10 +160,23 @@ pub async fn collect(session: &mut Session, text: &[u8], collected: &mut Collect
     Ok(())
 }
 
-/// Shows a statement in the process list, and returns the text that is shown.
-fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> Cow<'a, [u8]> {
+/// The template of a text. A statement that goes to a source or into the binlog needs its own tree.
+fn template(session: &mut Session, text: &[u8], cx: &Context) -> Option<Taken> {
+    if forward::is_active(session) || session.variables.logs_statements {
+        return None;
+    }
+    session.plans.templates.as_mut()?.take(text, cx.mode)
+}
+
+/// Counts a statement, shows it in the process list, and returns the text that is shown.
+fn begin<'a>(
+    session: &mut Session,
+    statement: &Statement,
+    counter: Option<Counter>,
+    text: &'a [u8],
+) -> Cow<'a, [u8]> {
     gtids::forget(session);
-    count(session, statement, text);
+    counter.into_iter().for_each(|counter| session.count(counter, 1));
     let text = shown(statement, text);
     session.process.begin(Some(&text), session.database.as_deref());
     text
@@ -155,14 +184,17 @@ fn begin<'a>(session: &mut Session, statement: &Statement, text: &'a [u8]) -> Co
 
 /// Counts a statement of a client or of a stored program for SHOW STATUS.
 fn count(session: &Session, statement: &Statement, text: &[u8]) {
-    let counter = match statement {
+    counter(statement, text).into_iter().for_each(|counter| session.count(counter, 1));
+}
+
+fn counter(statement: &Statement, text: &[u8]) -> Option<Counter> {
+    match statement {
         Statement::Prepare { .. } => Some(Counted::Prepare.into()),
         Statement::Execute { .. } => Some(Counted::Execute.into()),
         Statement::Deallocate(_) => Some(Counted::Close.into()),
         Statement::Query(it) => Counter::of(text, !it.changes_rows() && !it.explains()),
         _ => Counter::of(text, false),
-    };
-    counter.into_iter().for_each(|counter| session.count(counter, 1));
+    }
 }
 
 /// What others may see of a statement. Passwords stay hidden, also on their way through a user

@@ -10,6 +10,7 @@
 //! | `lock_order` | the order in which a statement locks several tables |
 //! | `tables` | temporary tables, and others that only the session sees |
 //! | `plans` | prepared statements, and what their plans depend on |
+//! | `templates` | the statements that were sent as text, with their plans |
 //! | `programs` | the stored programs that run, with their variables |
 //! | `binlog` | what the session keeps for recording its changes |
 //! | `replication` | where replicated changes come from, the marks of an import, and the connection for forwarded writes |
@@ -23,6 +24,7 @@ mod plans;
 pub mod programs;
 pub mod replication;
 mod tables;
+pub mod templates;
 pub mod transactions;
 pub mod work;
 pub mod xa;
@@ -154,9 +156,18 @@ impl Session {
         )
         .await?;
         next.access.set_roles(self.access.roles().clone());
+        if self.plans.templates.is_some() {
+            next.keep_templates();
+        }
         next.database.clone_from(&self.database);
         next.variables.settings.found_rows = self.variables.settings.found_rows;
         Ok(next)
+    }
+
+    /// Makes it keep the trees and plans of the statements that it is sent as text. That is only for
+    /// a session whose settings change by statements alone.
+    pub fn keep_templates(&mut self) {
+        self.plans.templates = Some(templates::Templates::new(Arc::clone(&self.engine)));
     }
 
     /// Ends the session, and waits until its locks are free. Dropping it frees them a moment later.
@@ -262,6 +273,7 @@ impl Session {
         cx: &Context,
         values: &[Value],
     ) -> (Result<Plan>, Dependencies) {
+        self.engine.statistics.plans.add(1);
         self.plans.asked = Dependencies::default();
         (it.plan(self, cx, values), std::mem::take(&mut self.plans.asked))
     }

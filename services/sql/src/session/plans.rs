@@ -10,6 +10,8 @@ use std::ops::Range;
 
 /// The most statements that one session may have prepared.
 pub const PREPARED_MAX: usize = 16_382;
+/// A privilege is looked for among so many, so that a statement of many tables takes linear time.
+const RECENT_PRIVILEGES: usize = 16;
 
 #[derive(Default)]
 pub struct Plans {
@@ -21,6 +23,7 @@ pub struct Plans {
     pub hidden_indexes: Vec<(TableId, IndexId)>,
     /// The statements of PREPARE, by name.
     pub prepared: BTreeMap<String, Prepared>,
+    pub templates: Option<super::templates::Templates>,
 }
 
 /// What a plan has needed of the session.
@@ -66,6 +69,18 @@ pub struct CachedPlan {
     pub valid_for: Option<(u64, u64)>,
     pub privileges: Vec<(Privilege, TableName, Option<String>)>,
     pub read_catalog: bool,
+    /// For each of its tables, how often it had doubled its size. It is empty if that does not matter.
+    pub sizes: Vec<u32>,
+}
+
+impl Dependencies {
+    /// Notes a privilege, unless it has been asked for before.
+    pub fn add_privilege(&mut self, it: Privilege, table: &TableName, definer: Option<&str>) {
+        let mut recent = self.privileges.iter().rev().take(RECENT_PRIVILEGES);
+        if !recent.any(|known| (known.0, &known.1, known.2.as_deref()) == (it, table, definer)) {
+            self.privileges.push((it, table.clone(), definer.map(str::to_owned)));
+        }
+    }
 }
 
 impl Plans {

@@ -23,7 +23,13 @@ pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment])
     session.transactions.begin_parts();
     let values = compute(session, cx, all).await;
     let Values { users, system } = session.transactions.end_parts(values).await?;
-    session.plans.invalidate();
+    // Drivers set these around each transaction.
+    let is_of_transactions = |name: &str| {
+        matches!(name, "autocommit" | "transaction_isolation" | "transaction_read_only")
+    };
+    if !users.is_empty() || !system.iter().all(|(_, name, _)| is_of_transactions(name)) {
+        session.plans.invalidate();
+    }
     session.user_variables.extend(users);
     apply(session, system).await
 }

@@ -35,6 +35,7 @@ pub async fn login(engine: &Arc<Engine>, name: &str) -> Session {
     let (engine, id) = (Arc::clone(engine), engine.processes.new_id());
     let opened = Session::open(engine, id, caller, name.into(), Default::default()).await;
     let mut session = opened.unwrap();
+    session.keep_templates();
     ok(&mut session, "USE d").await;
     session
 }

@@ -14,6 +14,7 @@ mod replica_control;
 mod savepoints;
 mod staleness;
 mod statement_events;
+mod templates;
 mod views;
 mod xa;
 
@@ -35,6 +36,7 @@ fn engine(cluster: &Cluster, node: u64) -> Arc<Engine> {
 /// A session in the database `d`.
 async fn session(engine: &Arc<Engine>) -> Session {
     let mut session = Session::internal(Arc::clone(engine)).await.unwrap();
+    session.keep_templates();
     run(&mut session, "CREATE DATABASE IF NOT EXISTS d; USE d").await.unwrap();
     session
 }

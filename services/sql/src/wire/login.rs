@@ -83,6 +83,7 @@ pub async fn open_session(
     }
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
+    session.keep_templates();
     session.binlog.client_program = login.program.clone();
     session.variables.set_names(client_collation(login.collation_id)?);
     if !login.database.is_empty() {

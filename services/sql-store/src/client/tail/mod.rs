@@ -10,6 +10,7 @@
 mod block;
 mod range_cache;
 mod row_cache;
+mod undo_cache;
 
 pub use block::Block;
 pub use range_cache::Cached;
@@ -26,6 +27,7 @@ use range_cache::RangeCache;
 use row_cache::RowCache;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
+use undo_cache::UndoCache;
 
 /// The memory budget is charged in these steps.
 const CHARGE_BYTES: usize = 1 << 20;
@@ -42,6 +44,7 @@ pub struct Tail {
     trims: u64,
     rows: RowCache,
     ranges: RangeCache,
+    pub undo: UndoCache,
     bytes: usize,
     gauge: Gauge,
     resources: Resources,
@@ -77,6 +80,7 @@ impl Tail {
             trims: 0,
             rows: RowCache::new(options.cache_bytes),
             ranges: RangeCache::new(options.range_cache_bytes, registry),
+            undo: UndoCache::new(options.undo_cache_bytes, registry),
             bytes: 0,
             gauge: registry.gauge("underpin_sql_tail_bytes", help, &[]),
             resources: options.resources.clone(),
@@ -126,10 +130,14 @@ impl Tail {
     }
 
     /// What a key holds at a snapshot, if that is known without the shards.
-    pub fn get(&self, key: &[u8], timestamp: u64) -> Option<Value> {
+    ///
+    /// A value from a cached range does not tell when it was written, so it serves only a reader that
+    /// `may_use_ranges` because it does not ask.
+    pub fn get(&self, key: &[u8], timestamp: u64, may_use_ranges: bool) -> Option<Value> {
         self.check_known(timestamp);
         let own = self.versions.get(key).and_then(|versions| visible(versions, timestamp));
-        own.or_else(|| self.rows.get(key, timestamp)).cloned()
+        let cached = own.or_else(|| self.rows.get(key, timestamp)).cloned();
+        cached.or_else(|| may_use_ranges.then(|| self.ranges.get(key, timestamp))?)
     }
 
     /// Caches what a snapshot has read from the shards, after [`Tail::get`] had no answer.

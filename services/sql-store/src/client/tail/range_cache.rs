@@ -6,6 +6,9 @@
 //!
 //! A block has the rows of the shards as one snapshot saw them. With the tail laid over it, it is
 //! right for that snapshot and for all later ones.
+//!
+//! A new block takes in the other rows of those that it overlaps, so ranges that are read in any order
+//! end up as few long blocks.
 
 use super::{Block, Value};
 use crate::Direction;
@@ -71,8 +74,8 @@ impl RangeCache {
         self.valid_from = timestamp;
     }
 
-    /// Takes versions that have left the tail, in the order of their keys. A block that has not been
-    /// read since its last update is discarded instead.
+    /// Takes versions that have left the tail, in the order of their keys. A block that is written
+    /// often and never read is discarded instead.
     pub(super) fn update(&mut self, mut versions: &[(Bytes, Value)]) {
         while let Some((key, _)) = versions.first() {
             let before = self.blocks.range::<Bytes, _>(..=key).next_back();
@@ -83,8 +86,8 @@ impl RangeCache {
             let block = Arc::clone(block);
             let count = versions.partition_point(|(key, _)| block.keys.contains(key));
             self.remove(&block.keys.start);
-            if block.is_used.load(Relaxed) && block.read_at >= self.valid_from {
-                block.with(&versions[..count]).into_iter().for_each(|it| self.insert(it));
+            if block.read_at >= self.valid_from {
+                block.with(&versions[..count]).into_iter().for_each(|it| self.add(it));
             }
             versions = &versions[count..];
         }
@@ -99,7 +102,7 @@ impl RangeCache {
             return Cached::Block(Arc::clone(block));
         }
         self.metrics.misses.add(1);
-        let ends_gap = |block: &&Arc<Block>| block.is_long() && self.serves(block, timestamp);
+        let ends_gap = |block: &&Arc<Block>| block.is_long() && self.serves(block, keys, timestamp);
         let (inner, mut gap) = (self.beginning_in(keys), keys.clone());
         match direction {
             Direction::Forward => {
@@ -119,12 +122,59 @@ impl RangeCache {
         self.first_block(keys, Direction::Forward, timestamp).is_some()
     }
 
-    /// Keeps a block in place of those that it overlaps.
+    /// What a key holds at a snapshot, if a block has it.
+    pub(super) fn get(&self, key: &[u8], timestamp: u64) -> Option<Value> {
+        let block = self.block_at(key)?;
+        let value = Some(block.get(key)).filter(|it| it.timestamp <= timestamp)?;
+        block.is_used.store(true, Relaxed);
+        Some(value)
+    }
+
+    /// Keeps a block, and joins it with its neighbours.
     pub(super) fn insert(&mut self, block: Block) {
-        if block.bytes() > self.bytes_max / 8 {
+        if !self.admits(&block) {
             return;
         }
-        self.discard(&block.keys);
+        let KeyRange { start, end } = block.keys.clone();
+        // Blocks that only touch are joined if both are short. With newer rows in it, the result
+        // would be of no use to the snapshot that has just read.
+        let joins = |other: &&Arc<Block>| {
+            self.serves(other, &other.keys, block.read_at)
+                && (!other.is_long() && !block.is_long() || !other.keys.and(&block.keys).is_empty())
+        };
+        let before = self.blocks.range::<Bytes, _>(..&start).next_back().map(|(_, it)| it);
+        let before = before.filter(|it| it.keys.end.as_ref().is_none_or(|end| *end >= start));
+        let before = before.filter(joins).cloned();
+        let after = end.as_ref().and_then(|end| self.block_at(end)).filter(joins).cloned();
+        if before.is_none() && after.is_none() {
+            self.discard(&block.keys);
+            return self.add(block);
+        }
+        let before =
+            before.as_deref().map(|it| (it, KeyRange { end: Some(start), ..it.keys.clone() }));
+        let after = after
+            .as_deref()
+            .zip(end)
+            .map(|(it, start)| (it, KeyRange { start, ..it.keys.clone() }));
+        let parts =
+            Vec::from_iter(before.into_iter().chain([(&block, block.keys.clone())]).chain(after));
+        let is_used = parts.iter().any(|(part, _)| part.is_used.load(Relaxed));
+        parts.iter().for_each(|(_, keys)| self.discard(keys));
+        for joined in Block::join(&parts) {
+            joined.is_used.store(is_used, Relaxed);
+            self.add(joined);
+        }
+    }
+
+    fn admits(&self, block: &Block) -> bool {
+        block.bytes() <= self.bytes_max / 8
+    }
+
+    /// Keeps a block that overlaps no other.
+    fn add(&mut self, block: Block) {
+        if !self.admits(&block) {
+            return;
+        }
         self.bytes += block.bytes();
         while self.bytes > self.bytes_max {
             self.evict();
@@ -133,8 +183,14 @@ impl RangeCache {
         self.metrics.bytes.set(self.bytes as u64);
     }
 
-    fn serves(&self, block: &Block, timestamp: u64) -> bool {
-        (self.valid_from..=timestamp).contains(&block.read_at)
+    fn serves(&self, block: &Block, keys: &KeyRange, timestamp: u64) -> bool {
+        block.read_at >= self.valid_from && block.newest_in(keys) <= timestamp
+    }
+
+    /// The block whose range has a key, unless it is void.
+    fn block_at(&self, key: &[u8]) -> Option<&Arc<Block>> {
+        let (_, block) = self.blocks.range::<[u8], _>((Unbounded, Included(key))).next_back()?;
+        (block.keys.contains(key) && block.read_at >= self.valid_from).then_some(block)
     }
 
     fn first_block(&self, keys: &KeyRange, direction: Direction, at: u64) -> Option<&Arc<Block>> {
@@ -148,7 +204,7 @@ impl RangeCache {
             (Direction::Forward, Some(end)) => *end > keys.start,
             (Direction::Backward, Some(end)) => keys.end.as_ref().is_some_and(|own| end >= own),
         };
-        (reaches && self.serves(block, at)).then_some(block)
+        (reaches && self.serves(block, keys, at)).then_some(block)
     }
 
     fn beginning_in(&self, keys: &KeyRange) -> impl DoubleEndedIterator<Item = &Arc<Block>> {
