@@ -387,7 +387,7 @@ fn a_bucket_that_is_being_split_is_emptied_whole() {
     let value = text(&"x".repeat(10_000));
     for wait in 0..8 {
         let bucket = make_ordered(&mut cluster, &format!("events{wait}"), 1 << 30);
-        for from in (0..200).step_by(50) {
+        for from in (0..700).step_by(50) {
             let pairs = (from..from + 50).map(|n| (name(n), value.clone())).collect();
             let set = Op::SetMany { pairs, absent: false };
             assert_eq!(one(&mut cluster, 1, bucket, set), Answer::Done);
@@ -404,10 +404,10 @@ fn a_bucket_that_is_being_split_is_emptied_whole() {
             cluster.run_until(cluster.now + MILLISECOND / 4);
         }
         assert!(cluster.now < end, "it is not split");
-        let there = one(&mut cluster, 2, bucket, Op::Exists((0..200).map(name).collect()));
-        assert_eq!(there, Answer::Integer(200));
+        let there = one(&mut cluster, 2, bucket, Op::Exists((0..700).map(name).collect()));
+        assert_eq!(there, Answer::Integer(700));
         assert_eq!(one(&mut cluster, 2, bucket, Op::Flush), Answer::Done);
-        let there = one(&mut cluster, 3, bucket, Op::Exists((0..200).map(name).collect()));
+        let there = one(&mut cluster, 3, bucket, Op::Exists((0..700).map(name).collect()));
         assert_eq!(there, Answer::Integer(0), "after {wait}");
         cluster.run_until(cluster.now + 5_000 * MILLISECOND);
         let count = Call::Walk(WalkRequest { bucket, walk: Walk::Count });

@@ -59,7 +59,7 @@ fn a_count_that_ran_out_of_time_helps_the_next_and_later_ones_read_only_what_has
         (cluster.call(1, Call::Walk(request)).ok(), cluster.ranges - before)
     };
     let counted = |keys| Some(Reply::Walk(WalkReply::Count(keys)));
-    cluster.range_delay = SECOND;
+    cluster.range_delay = 3 * SECOND;
     let answers = Vec::from_iter((0..6).map(|_| count(cluster).0));
     assert_eq!((&answers[0], &answers[5]), (&None, &counted(6_000)));
     cluster.range_delay = 0;

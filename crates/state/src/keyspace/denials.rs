@@ -9,7 +9,6 @@
 //! ```
 
 use super::{Answer, Batch, Bucket, Op};
-use crate::users::Denied;
 use base::Bytes;
 
 const MARKER: Answer = Answer::Status(Bytes::from_static(b"denied calls"));
@@ -36,8 +35,12 @@ pub struct Denial {
 pub(crate) struct Denials(Vec<Denial>);
 
 impl Denials {
-    pub fn note(&mut self, command: &'static str, bucket: Bucket, denied: &Denied) {
-        let (reason, object) = denied.reason_and_object();
+    pub fn note(
+        &mut self,
+        command: &'static str,
+        bucket: Bucket,
+        (reason, object): (&'static str, &[u8]),
+    ) {
         let object = Bytes::copy_from_slice(&object[..object.len().min(NAME_BYTES_MAX)]);
         let denial = Denial { command: command.into(), bucket, reason: reason.into(), object };
         if self.0.len() < DENIALS_MAX && !self.0.contains(&denial) {

@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn slow_appends_are_cut_at_their_end_and_other_keys_behind_them_leave_first() {
-        let samples = appended(10_000);
+        let samples = appended(20_000);
         let point = |bytes, limit, end: Option<Key>| {
             Growth::find(&samples, bytes, samples[99].written)?.split_point(limit, end.as_ref())
         };

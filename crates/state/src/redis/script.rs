@@ -173,7 +173,7 @@ impl World<'_, '_, '_> {
     /// Returns the error if the user may not call a command, and notes it for the logs.
     fn deny<R>(&mut self, spec: &Spec<R>, args: &[Bytes]) -> Option<&'static str> {
         let denied = self.on.user.as_ref()?.may(spec, args, as_user::name(self.on.bucket)).err()?;
-        self.on.executor.denials.note(spec.name, self.on.bucket, &denied);
+        self.on.executor.denials.note(spec.name, self.on.bucket, denied.reason_and_object());
         Some(as_user::denied(&denied))
     }
 
