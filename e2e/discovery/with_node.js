@@ -1,7 +1,7 @@
 // ioredis and BullMQ in Sentinel or Cluster mode. They print a line for each write that was read back, or
 // for each job. The environment is that of with_redis_py.py.
 //
-//     node with_node.js sentinel|cluster|bullmq
+//     node with_node.js sentinel|shop|cluster|bullmq
 
 const { readFileSync } = require("node:fs");
 const Redis = require("ioredis");
@@ -34,14 +34,16 @@ function writeAndRead(writer, reader) {
   writer.on("error", report);
   reader.on("error", report);
   repeat(10, async (number) => {
-    await writer.set("ioredis", number);
-    if (Number(await reader.get("ioredis")) >= number) console.log("done");
+    await writer.set("shop:ioredis", number);
+    if (Number(await reader.get("shop:ioredis")) >= number) console.log("done");
   });
 }
 
 if (process.argv[2] === "sentinel") {
-  // Every node calls itself a master in INFO, which the ready check of a replica would refuse.
-  writeAndRead(new Redis(sentinel), new Redis({ ...sentinel, role: "slave", enableReadyCheck: false }));
+  writeAndRead(new Redis(sentinel), new Redis({ ...sentinel, role: "slave" }));
+} else if (process.argv[2] === "shop") {
+  const shop = { ...sentinel, username: "shop", password: "secret", sentinelUsername: "shop", sentinelPassword: "secret" };
+  writeAndRead(new Redis(shop), new Redis({ ...shop, role: "slave" }));
 } else if (process.argv[2] === "cluster") {
   const cluster = new Redis.Cluster(nodes, { redisOptions: { tls, connectTimeout: 1000, socketTimeout: 1000 } });
   writeAndRead(cluster, cluster);

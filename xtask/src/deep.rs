@@ -143,6 +143,8 @@ fn test_programs() -> Result<(), String> {
         ("php", &["--ri", "mbstring"], "php-mbstring"),
         ("php", &["--ri", "xml"], "php-xml"),
         ("php", &["--ri", "intl"], "php-intl"),
+        ("test", &["-e", "/usr/share/php/Predis/Autoloader.php"], "php-predis"),
+        ("prometheus-redis-exporter", &["-version"], "prometheus-redis-exporter"),
         ("pt-show-grants", &["--version"], "percona-toolkit"),
         ("dig", &["-v"], "bind9-dnsutils"),
         ("runc", &["--version"], "runc"),

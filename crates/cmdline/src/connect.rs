@@ -121,7 +121,8 @@ impl Connect {
 
 /// The port of another listener ("http", "zookeeper") of the node that `client` reaches, if it has one.
 pub fn listener_port(client: &mut Client, listener: &str) -> Result<Option<u16>, Failed> {
-    let info = client.call(&Command::read(["INFO", "server"])).map_err(Failed::call)?;
+    // A user without the rule would get `server` alone without the ports. This way it hears the refusal.
+    let info = client.call(&Command::read(["INFO", "server", "cpu"])).map_err(Failed::call)?;
     let field = format!("{listener}_port:");
     let mut lines = info.text().unwrap_or_default().lines();
     Ok(lines.find_map(|line| line.strip_prefix(&field)?.parse().ok()))

@@ -216,6 +216,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));
     let mut other_ports: Vec<_> = ports.chain(https.map(|at| ("tls_http", at.port()))).collect();
     let tls_address = setup.tls.as_ref().and_then(|tls| tls.listeners.get("resp")).copied();
+    let sentinel_address = plain.get("sentinel").copied();
+    let tls_sentinel_address =
+        setup.tls.as_ref().and_then(|tls| tls.listeners.get("sentinel")).copied();
     let surroundings = Arc::new(RedisSurroundings::default());
     let of_gateway = Arc::clone(&surroundings);
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn runtime::Gateway>> {
@@ -239,6 +242,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             node: facts.node,
             port: port(0),
             tls_address,
+            sentinel_address,
+            tls_sentinel_address,
             discovery,
             surroundings: Some(of_gateway),
             other_ports,

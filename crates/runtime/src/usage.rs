@@ -20,6 +20,10 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 const REUSE_MIN: Duration = Duration::from_secs(1);
 /// How long a scrape waits for a new count before it takes the previous one.
 const SCRAPE_WAIT: Duration = Duration::from_millis(500);
+/// The same for `INFO`, which clients send whenever they connect.
+const INFO_WAIT: Duration = Duration::from_millis(100);
+/// How long it waits for the databases that were empty, which takes long only without a leader.
+const EMPTY_WAIT: Duration = Duration::from_millis(500);
 /// How long counting one bucket may take.
 const COUNT_MAX: Duration = Duration::from_secs(60);
 /// How many keys of a database are looked at for their TTLs.
@@ -39,6 +43,16 @@ struct KeyCounts {
     reuse_until: Option<Instant>,
     /// How many counts in a row have run out of time.
     timeouts: u32,
+    once_empty: OnceEmpty,
+}
+
+/// A newer count of the databases that were empty.
+#[derive(Debug, Default)]
+struct OnceEmpty {
+    keys: Vec<Keys>,
+    /// When that count began.
+    counted_at: Option<Instant>,
+    counting_since: Option<Instant>,
 }
 
 /// The keys of a database or bucket.
@@ -103,11 +117,42 @@ pub async fn key_counts(cluster: &Cluster, nodes: u32) -> Vec<(Bucket, u64)> {
     cluster.metrics().usage.keys().by_bucket.iter().map(|it| (it.bucket, it.count)).collect()
 }
 
-/// The same without waiting. It is `None` during the first `patience` of a new count.
-pub fn known_keys(cluster: &Cluster, nodes: u32, patience: Duration) -> Option<Vec<Keys>> {
+/// The same without waiting, for a request that has `waited` so long. It is `None` for a moment while
+/// keys are counted. A database that was empty is counted again for each request, which costs little.
+pub fn known_keys(cluster: &Cluster, nodes: u32, waited: Duration) -> Option<Vec<Keys>> {
     recount_if_stale(cluster, nodes);
-    let keys = cluster.metrics().usage.keys();
-    keys.counting_since.is_none_or(|it| it.elapsed() >= patience).then(|| keys.by_bucket.clone())
+    let mut keys = cluster.metrics().usage.keys();
+    if waited < INFO_WAIT && keys.counting_since.is_some_and(|it| it.elapsed() < INFO_WAIT) {
+        return None;
+    }
+    let mut known = Vec::from_iter(keys.by_bucket.iter().copied().filter(|it| it.count > 0));
+    let is_empty = |bucket: &Bucket| known.iter().all(|it| it.bucket != *bucket);
+    let empty = Vec::from_iter((0..BUCKETS).map(Bucket).filter(is_empty));
+    let recent = &mut keys.once_empty;
+    if recent.counting_since.is_none() && recent.counted_at.is_none_or(|at| at.elapsed() > waited) {
+        recent.counting_since = Some(Instant::now());
+        tokio::spawn(recount_empty(cluster.clone(), empty.clone()));
+    }
+    if waited < EMPTY_WAIT && recent.counting_since.is_some_and(|it| it.elapsed() < EMPTY_WAIT) {
+        return None;
+    }
+    known.extend(recent.keys.iter().filter(|it| empty.contains(&it.bucket)));
+    known.sort_by_key(|it| it.bucket);
+    Some(known)
+}
+
+async fn recount_empty(cluster: Cluster, databases: Vec<Bucket>) {
+    let count = |bucket| {
+        let cluster = cluster.clone();
+        // A follower may not have applied the write that its client has just made.
+        tokio::spawn(async move { keys_of(&cluster, bucket, Consistency::Strong).await })
+    };
+    let mut keys = Vec::new();
+    for counting in Vec::from_iter(databases.into_iter().map(count)) {
+        keys.extend(counting.await.ok().flatten());
+    }
+    let recent = &mut cluster.metrics().usage.keys().once_empty;
+    (recent.keys, recent.counted_at) = (keys, recent.counting_since.take());
 }
 
 fn recount_if_stale(cluster: &Cluster, nodes: u32) -> Option<tokio::task::JoinHandle<()>> {
@@ -126,21 +171,26 @@ async fn recount(cluster: Cluster, nodes: u32) {
     let (mut took, mut timed_out) = (Duration::ZERO, false);
     for bucket in buckets(&cluster).await {
         let asked = Instant::now();
-        let Some(count) = count(&cluster, bucket).await else {
+        let Some(keys) = keys_of(&cluster, bucket, Consistency::Eventual).await else {
             timed_out |= asked.elapsed() >= COUNT_MAX;
             continue;
         };
-        let (expiring, ttl_ms_mean) =
-            sample_ttls(&cluster, bucket, count).await.unwrap_or_default();
         took += asked.elapsed();
-        by_bucket.push(Keys { bucket, count, expiring, ttl_ms_mean });
+        by_bucket.push(keys);
     }
     let mut keys = cluster.metrics().usage.keys();
     // A timeout means either an outage, after which counts should resume soon, or a huge bucket.
     let timeouts = if timed_out { keys.timeouts + 1 } else { 0 };
     let backoff = COUNT_MAX * (2_u32.saturating_pow(timeouts) - 1).min(100 * nodes);
     let reuse_until = Some(started + REUSE_MIN.max(took * 100 * nodes) + backoff);
-    *keys = KeyCounts { by_bucket, counting_since: None, reuse_until, timeouts };
+    let once_empty = std::mem::take(&mut keys.once_empty);
+    *keys = KeyCounts { by_bucket, counting_since: None, reuse_until, timeouts, once_empty };
+}
+
+async fn keys_of(cluster: &Cluster, bucket: Bucket, consistency: Consistency) -> Option<Keys> {
+    let count = count(cluster, bucket, consistency).await?;
+    let (expiring, ttl_ms_mean) = sample_ttls(cluster, bucket, count).await.unwrap_or_default();
+    Some(Keys { bucket, count, expiring, ttl_ms_mean })
 }
 
 /// The databases and the buckets that users have created.
@@ -160,13 +210,13 @@ async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
     numbers.map(Bucket).filter(|bucket| !is_system(*bucket)).collect()
 }
 
-async fn count(cluster: &Cluster, bucket: Bucket) -> Option<u64> {
+async fn count(cluster: &Cluster, bucket: Bucket, consistency: Consistency) -> Option<u64> {
     let request = WalkRequest { bucket, walk: Walk::Count };
     let call = match is_leaderless(bucket) {
         true => Call::Leaderless(Box::new(Ask::Walk(request))),
         false => Call::Walk(request),
     };
-    match cluster.call(call, Consistency::Eventual, COUNT_MAX).await {
+    match cluster.call(call, consistency, COUNT_MAX).await {
         Ok(Reply::Walk(WalkReply::Count(count))) => Some(count),
         _ => None,
     }

@@ -3,7 +3,7 @@
 
 use crate::Site;
 use crate::health::ANSWER_MAX;
-use api::{IdCounts, Status};
+use api::{CacheStatus, IdCounts, Status};
 use axum::extract::State;
 use axum::http::header;
 use axum::http::request::Parts;
@@ -190,6 +190,19 @@ impl Page {
         ] {
             self.gauge(name, help, &[("node", node)], bytes);
         }
+    }
+
+    fn cache(&mut self, node: &str, cache: &CacheStatus) {
+        let labels = [("node", node), ("cache", &cache.name)];
+        let help = "The size limit of a cache in the whole cluster.";
+        self.gauge("underpin_cache_limit_bytes", help, &labels, cache.limit.bytes);
+        let help = "The size of a cache in the shards that the node leads. Sum it over the nodes.";
+        self.gauge("underpin_cache_used_bytes", help, &labels, cache.used_bytes);
+        let (name, help) = (
+            "underpin_cache_evicted_keys_total",
+            "Keys that the node has evicted from a cache, in the shards that it has led.",
+        );
+        Page::sample(self.family(name, "counter", help), name, &labels, cache.evicted_keys);
     }
 
     fn counted_of_clients(&mut self, node: &str, metrics: &Metrics) {
@@ -388,6 +401,7 @@ impl Page {
             "Keys that the node has evicted from caches, in the shards that it has led.",
         );
         Page::sample(self.family(name, "counter", help), name, &labels, status.evicted_keys);
+        status.caches.iter().for_each(|cache| self.cache(node, cache));
         let (name, help) = (
             "underpin_rows_visited_total",
             "Rows that range reads have visited, deleted ones too.",

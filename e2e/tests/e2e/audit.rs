@@ -2,9 +2,10 @@
 
 use serde_json::{Map, Value};
 use std::process::Command;
-use underpin_e2e::cluster::Servers;
+use underpin_e2e::cluster::{self, Servers};
 use underpin_e2e::files::succeed;
-use underpin_e2e::place;
+use underpin_e2e::resp::{Conn, Reply};
+use underpin_e2e::{place, wait};
 
 /// The digest of `super:test`.
 const SUPER: &str = "super:D/InIHSb7yEEbrWz8b9l71RjZJU=";
@@ -46,4 +47,32 @@ fn the_audit_log_has_changes_of_definitions_and_no_passwords() {
 #[test]
 fn the_audit_log_has_the_services_writes_if_the_setting_asks() {
     run("on", "test_changes");
+}
+
+#[test]
+fn what_a_script_may_not_call_is_in_both_logs() {
+    let servers = Servers::formatted(3).set("audit.file=audit.log").started();
+    let node = (cluster::leader(&servers) + 1) % 3;
+    let [mut admin, mut app] =
+        [(); 2].map(|()| Conn::open(servers.address(node), wait::READY).unwrap());
+    admin.repeated(&["ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+@all", "-del"]);
+    app.accepted(&["AUTH", "app", "secret"]);
+    let caught = "redis.pcall('GET', 'salaries') return 1";
+    assert_eq!(app.repeated(&["EVAL", caught, "0"]).number(), Some(1));
+    for line in ["MULTI", "EVAL|redis.call('DEL', 'app:1')|0", "EXEC"] {
+        app.accepted(&Vec::from_iter(line.split('|')));
+    }
+    let entries = admin.accepted(&["ACL", "LOG"]);
+    let fields =
+        |it: &Reply| ["reason", "context", "object"].map(|name| it.field(name).unwrap().text());
+    let entries = Vec::from_iter(entries.items().iter().map(fields));
+    assert_eq!(entries, [["command", "lua", "del"], ["key", "lua", "salaries"]]);
+    let lines = [
+        r#""command":"get","bucket":"0","about":["salaries"],"allowed":false"#,
+        r#""command":"del","bucket":"0","about":[],"allowed":false"#,
+    ];
+    wait::until("the refusals in the audit log", wait::READY, || {
+        let log = std::fs::read_to_string(servers.home(node).join("audit.log")).ok()?;
+        lines.iter().all(|line| log.contains(line)).then_some(())
+    });
 }

@@ -1,13 +1,17 @@
 //! A database with a size limit, beside a Redis with `maxmemory`.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::process::Command;
-use underpin_e2e::cluster::Servers;
+use underpin_e2e::cluster::{Cluster, Servers};
 use underpin_e2e::files::succeed;
+use underpin_e2e::place::Folder;
+use underpin_e2e::process::Process;
 use underpin_e2e::redis::Redis;
 use underpin_e2e::resp::{self, Conn, Reply};
-use underpin_e2e::{place, wait};
+use underpin_e2e::{http, place, wait};
 
-fn open(address: std::net::SocketAddr, database: &str) -> Conn {
+fn open(address: SocketAddr, database: &str) -> Conn {
     let mut conn = Conn::open(address, wait::READY).unwrap();
     conn.accepted(&["SELECT", database]);
     conn
@@ -60,6 +64,91 @@ fn a_full_cache_refuses_what_redis_refuses() {
     assert!(!is_full(&mut open(servers.address(0), "0")), "another database has no limit");
     ours.accepted(&["DEL", "large"]);
     wait::until("room", wait::READY, || (!is_full(&mut ours)).then_some(()));
+}
+
+#[test]
+fn every_node_shows_how_full_a_cache_is() {
+    let servers = Servers::start(3);
+    let mut conns = Vec::from_iter(servers.addresses().into_iter().map(|it| open(it, "1")));
+    conns[0].repeated(&["UNDERPIN.BUCKET", "LIMIT", "1", "1mb", "allkeys-lru"]);
+    let figures = |conn: &mut Conn| {
+        let info = conn.accepted(&["INFO"]).text();
+        ["used_memory:", "maxmemory:", "evicted_keys:"].map(|name| {
+            info.lines().find_map(|it| it.strip_prefix(name)?.parse::<i64>().ok()).unwrap()
+        })
+    };
+    for conn in &mut conns {
+        wait::until("an empty cache", wait::READY, || {
+            (figures(conn) == [0, 1 << 20, 0]).then_some(())
+        });
+    }
+    let set = |number| vec!["SET".to_owned(), format!("key:{number}"), "v".repeat(10_000)];
+    pipeline(&mut conns[0], &Vec::from_iter((0..300).map(set)));
+    for conn in &mut conns {
+        wait::until("the figures of a full cache", wait::READY, || {
+            let ([used, limit, evicted], keys) =
+                (figures(conn), conn.accepted(&["DBSIZE"]).number()?);
+            (evicted == 300 - keys && (keys * 10_000..=limit).contains(&used)).then_some(())
+        });
+    }
+    let pages =
+        String::from_iter((0..3).map(|it| http::get(servers.http(it), "/metrics").unwrap()));
+    let sum = |name: &str| -> i64 {
+        let samples = pages.lines().filter(|it| it.starts_with(name) && it.contains("cache=\"1\""));
+        samples.map(|it| it.rsplit(' ').next().unwrap().parse::<i64>().unwrap()).sum()
+    };
+    let names = ["used_bytes", "limit_bytes", "evicted_keys_total"];
+    let [used, limits, evicted] = names.map(|name| sum(&format!("underpin_cache_{name}")));
+    assert_eq!([used, limits / 3, evicted], figures(&mut conns[0]));
+}
+
+/// The samples without labels, and those of database 1, that redis_exporter makes of that database.
+fn exported(address: SocketAddr) -> BTreeMap<String, f64> {
+    let (folder, at) =
+        (Folder::new("exporter"), SocketAddr::from(([127, 0, 0, 1], place::ports(1))));
+    let mut exporter = Command::new("prometheus-redis-exporter");
+    exporter.arg(format!("-redis.addr=redis://{address}/1"));
+    let _running =
+        Process::start(exporter.arg(format!("-web.listen-address={at}")), &folder.join("log"));
+    let page = wait::until("the exporter", wait::READY, || http::get(at, "/metrics").ok());
+    let sample = |line: &str| {
+        let (name, value) = line.strip_prefix("redis_")?.split_once(' ')?;
+        Some((name.replace("{db=\"db1\"}", ""), value.parse().ok()?))
+    };
+    page.lines().filter_map(sample).collect()
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_redis_exporter_reads_a_full_cache_at_every_node_as_at_redis() {
+    let servers = Servers::start(3);
+    let redis = Redis::start(&["--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru"]);
+    open(servers.address(0), "1").repeated(&[
+        "UNDERPIN.BUCKET",
+        "LIMIT",
+        "1",
+        "4mb",
+        "allkeys-lru",
+    ]);
+    for mut conn in [servers.address(0), redis.address].map(|it| open(it, "1")) {
+        for number in 0..600 {
+            conn.accepted(&["SET", &format!("key:{number}"), &"v".repeat(10_000)]);
+        }
+    }
+    for address in servers.addresses().into_iter().chain([redis.address]) {
+        wait::until("the samples of a full cache", wait::READY, || {
+            let samples = exported(address);
+            let names =
+                ["up", "memory_used_bytes", "memory_max_bytes", "evicted_keys_total", "db_keys"];
+            let [up, used, limit, evicted, keys] = names.map(|name| samples.get(name).copied());
+            println!("{address}: {up:?} {used:?} {limit:?} {evicted:?} {keys:?}");
+            let is_full = limit? == f64::from(4 << 20) && (0.7..1.1).contains(&(used? / limit?));
+            // INFO reuses its count of the keys, which may be from before the last evictions.
+            let left = open(address, "1").accepted(&["DBSIZE"]).number()? as f64;
+            let adds_up = evicted? + left == 600.0 && (left..=600.0).contains(&keys?);
+            (up? == 1.0 && is_full && adds_up).then_some(())
+        });
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
+use underpin_e2e::files::succeed;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
 use underpin_e2e::redis::Redis;
@@ -15,6 +16,9 @@ use underpin_e2e::wait;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/discovery");
 const CLUSTER_MODE: &str = "[redis]\ncluster_mode = \"on\"\n";
+/// The user of the guide to deployments.
+const APPLICATION_USER: &str = "shop on >secret ~shop:* +@all -@admin -@dangerous";
+pub const LOGIN: [&str; 3] = ["AUTH", "shop", "secret"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
@@ -27,14 +31,23 @@ pub const FAULTS: [Fault; 3] = [Fault::Kill, Fault::Freeze, Fault::Stop];
 
 /// Three nodes, and the addresses that their clients are given.
 pub struct Stage {
-    servers: Servers,
+    pub servers: Servers,
     addresses: Vec<SocketAddr>,
+    /// The ports that are only Sentinels, without TLS.
+    pub sentinels: Vec<SocketAddr>,
     ca: Option<PathBuf>,
     folder: Folder,
 }
 
 impl Stage {
     pub fn start(has_tls: bool) -> Stage {
+        Stage::start_with(has_tls, CLUSTER_MODE, &[])
+    }
+
+    /// The same with other settings, and with a Sentinel port for each node if these are not empty.
+    pub fn start_with(has_tls: bool, settings: &str, sentinel_ports: &[u16]) -> Stage {
+        let sentinels =
+            Vec::from_iter(sentinel_ports.iter().map(|it| SocketAddr::from(([127, 0, 0, 1], *it))));
         let (folder, tls_addresses) = (Folder::new("discovery"), RefCell::new(Vec::new()));
         let mut create = Command::new(place::underpin());
         create.args(["cert", "create", "127.0.0.1", "--directory"]).arg(folder.path());
@@ -47,16 +60,27 @@ impl Stage {
                 "[tls]\nresp = \"{address}\"\ncertificate = {certificate:?}\nkey = {key:?}\n"
             );
             let file = home.join("underpin.toml");
-            fs::write(&file, fs::read_to_string(&file).unwrap() + &tls).unwrap();
+            let sentinel = sentinels.get(tls_addresses.borrow().len());
+            let sentinel = sentinel.map(|it| format!("sentinel = \"{it}\"\n")).unwrap_or_default();
+            let text = fs::read_to_string(&file).unwrap();
+            fs::write(&file, text.replace("[listen]\n", &format!("[listen]\n{sentinel}")) + &tls)
+                .unwrap();
             tls_addresses.borrow_mut().push(address);
         };
-        let setup = Setup { settings: CLUSTER_MODE, prepare: &prepare, ..Setup::default() };
+        let setup = Setup { settings, prepare: &prepare, ..Setup::default() };
         let servers = Servers::start_with(3, &setup);
         let addresses = if has_tls { tls_addresses.take() } else { servers.addresses() };
-        Stage { servers, addresses, ca: has_tls.then(|| folder.join("ca.pem")), folder }
+        let user =
+            Vec::from_iter(["ACL", "SETUSER"].into_iter().chain(APPLICATION_USER.split(' ')));
+        resp::ask_patiently(servers.address(0), &user);
+        for address in servers.addresses() {
+            let logs_in = || (resp::reply(address, &LOGIN).text() == "OK").then_some(());
+            wait::until("the application's user", wait::READY, logs_in);
+        }
+        Stage { servers, addresses, sentinels, ca: has_tls.then(|| folder.join("ca.pem")), folder }
     }
 
-    /// Starts a program, whose first word is `python`, `node` or `sidekiq`.
+    /// Starts a program, whose first word is `python` or another interpreter.
     fn run(&self, line: &str, log: &str) -> Process {
         let (program, words) = line.split_once(' ').unwrap();
         let mut command =
@@ -68,7 +92,7 @@ impl Stage {
     }
 
     /// The node that clients of this machine are sent to, once all nodes know that all are up.
-    fn master(&self, is_cluster: bool) -> usize {
+    pub fn master(&self, is_cluster: bool) -> usize {
         let addresses = self.servers.addresses();
         let told = |address: &SocketAddr| {
             let sentinels = resp::reply(*address, &["SENTINEL", "SENTINELS", "mymaster"]);
@@ -125,7 +149,7 @@ impl Stage {
     }
 }
 
-const GET_MASTER: [&str; 3] = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"];
+pub const GET_MASTER: [&str; 3] = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"];
 
 /// Waits until each client has done more than it can have had under way. Returns when that was.
 fn go_on(programs: &[&str], clients: &[Process]) -> Vec<Instant> {
@@ -164,19 +188,46 @@ fn deep_redis_py_and_ioredis_outlive_every_fault_in_both_modes() {
     }
 }
 
+/// A Python that has valkey-glide, which is installed on first use.
+fn glide() -> String {
+    let folder = place::target().join("deep-valkey-glide-2.5.3");
+    if !folder.join("installed").exists() {
+        succeed(Command::new("python3").args(["-m", "venv"]).arg(&folder));
+        succeed(Command::new(folder.join("bin/pip")).args(["install", "valkey-glide==2.5.3"]));
+        fs::write(folder.join("installed"), "").unwrap();
+    }
+    format!("{} with_glide.py", folder.join("bin/python").display())
+}
+
 #[test]
-fn a_drained_master_is_announced_and_replaced() {
-    let stage = Stage::start(false);
-    let old = stage.master(false);
-    let address = stage.servers.address(old);
-    let mut subscriber = Conn::open(address, wait::READY).unwrap();
-    subscriber.accepted(&["SUBSCRIBE", "+switch-master"]);
-    resp::reply(address, &GET_MASTER);
-    resp::ask_patiently(address, &["UNDERPIN.NODE", "DRAIN", &(old + 1).to_string()]);
-    let message = subscriber.receive().unwrap().items()[2].text();
-    let new = resp::reply(address, &GET_MASTER).items()[1].text();
-    assert_ne!(new, address.port().to_string());
-    assert_eq!(message, format!("mymaster 127.0.0.1 {} 127.0.0.1 {new}", address.port()));
+#[ignore = "deep tier"]
+fn deep_predis_ioredis_go_redis_and_glide_outlive_their_node_as_the_applications_user() {
+    let gitea = underpin_e2e::redis::from_conda("gitea", "1.25.5");
+    let gitea = format!("python with_gitea.py {} {}", gitea.display(), place::ports(1));
+    let (mut stage, faults) = (Stage::start(false), [Fault::Kill, Fault::Stop]);
+    stage.outlive(&faults, &["php with_predis.php", "node with_node.js shop", &gitea], &[]);
+    stage.outlive(&faults, &[&format!("{} cluster", glide())], &[]);
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_standalone_glide_takes_one_address_or_all_if_all_see_replicas() {
+    let program = format!("{} standalone", glide());
+    let mut stage = Stage::start_with(false, "[redis]\nreplicas_shown_to = \"all\"\n", &[]);
+    let master = stage.master(false);
+    let client = [stage.run(&program, "all")];
+    go_on(&[&program], &client);
+    // It keeps its primary for good, so it waits for that node.
+    for fault in [Fault::Kill, Fault::Stop] {
+        stage.hurt(master, fault);
+        stage.servers.start(master);
+        go_on(&[&program], &client);
+    }
+
+    let mut stage = Stage::start(false);
+    stage.addresses = vec![stage.addresses[(stage.master(false) + 1) % 3]];
+    resp::reply(stage.addresses[0], &["SENTINEL", "REPLICAS", "mymaster"]);
+    go_on(&[&program], &[stage.run(&program, "one")]);
 }
 
 #[test]
@@ -191,6 +242,8 @@ fn no_client_publishes_an_event_of_sentinel() {
     for channel in ["+switch-master", "+sdown"] {
         let refusal = resp::reply(servers.address(0), &["PUBLISH", channel, forged]);
         assert!(format!("{refusal:?}").contains("only the server"), "{refusal:?}");
+        let script = "return redis.pcall('publish', ARGV[1], ARGV[2])";
+        assert_eq!(publisher.call(&["EVAL", script, "0", channel, forged]).unwrap(), refusal);
     }
     let script = "redis.pcall('publish', '+switch-master', ARGV[1]) \
                   return redis.call('publish', '+15550100', 'hello')";
@@ -223,6 +276,19 @@ fn cluster_and_info_answer_as_redis_does() {
     };
     assert_eq!(fields(&mut ours), fields(&mut theirs));
 
+    let mut dot_net = Conn::open(servers.address(0), wait::READY).unwrap();
+    dot_net.accepted(&["CLIENT", "SETINFO", "lib-name", "SE.Redis"]);
+    let standalone = Reply::Error("ERR This instance has cluster support disabled".into());
+    assert_eq!(dot_net.call(&["CLUSTER", "NODES"]).unwrap(), standalone);
+
+    // INFO does not wait long for a count, so a busy machine may need several databases.
+    let shows_first_key = |database: u8| {
+        for line in ["INFO keyspace", &format!("SELECT {database}"), "SET first 1"] {
+            ours.accepted(&Vec::from_iter(line.split(' ')));
+        }
+        ours.accepted(&["INFO", "keyspace"]).text().contains(&format!("db{database}:keys=1,"))
+    };
+    assert!((4..10).any(shows_first_key));
     for line in ["SELECT 3", "SET a 1", "SET b 1 EX 3600", "SET c 1 PX 1"] {
         ours.accepted(&Vec::from_iter(line.split(' ')));
     }

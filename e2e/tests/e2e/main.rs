@@ -76,6 +76,7 @@ mod schemas;
 mod sdk;
 mod security;
 mod segments;
+mod sentinel;
 mod serial;
 mod service_levels;
 mod sessions;

@@ -46,11 +46,11 @@ use dispatch::send::write_answered;
 use dispatch::{input, request};
 use reply::errors;
 use server::shared::Server;
-use server::{discovery, login, revocation};
+use server::{discovery, login, revocation, sentinel_events};
 use wire::visitor::{Introduce, Visitor};
 
 pub use options::{ClusterMode, CommandObserver, Discovery, Options};
-pub use surroundings::{KeyCount, Member, ProcessUsage, Surroundings};
+pub use surroundings::{Addresses, CachePart, KeyCount, Member, ProcessUsage, Surroundings};
 
 /// All RESP connections of a node.
 #[derive(Debug)]
@@ -90,11 +90,12 @@ impl Gateway for Resp {
     fn connected_to(&mut self, conn: ConnId, local: String) {
         if let Some(Some(conn)) = self.server.conns.by_id.get_mut(&conn) {
             conn.local = local;
+            conn.is_of_sentinel = discovery::is_of_sentinel(&self.server.options, conn);
         }
     }
 
     fn tend(&mut self, now: Time) {
-        discovery::announce_switches(&mut self.server, now);
+        sentinel_events::announce(&mut self.server, now);
         let usage = self.server.usage();
         self.server.stats.measure_rates(now.mono, usage);
         let timeout = self.server.options.timeout.as_nanos() as u64;

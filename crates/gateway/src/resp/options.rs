@@ -52,6 +52,10 @@ pub struct Options {
     pub port: u16,
     /// Where clients with TLS connect. Default: nowhere.
     pub tls_address: Option<SocketAddr>,
+    /// The listener that is only a Sentinel. Default: none.
+    pub sentinel_address: Option<SocketAddr>,
+    /// The same with TLS.
+    pub tls_sentinel_address: Option<SocketAddr>,
     /// How `SENTINEL` and `CLUSTER` answer.
     pub discovery: Discovery,
     /// The host of the gateway. Default: none, so no node is discovered and no key is counted.
@@ -92,6 +96,8 @@ impl Default for Options {
             node: NodeId(0),
             port: 0,
             tls_address: None,
+            sentinel_address: None,
+            tls_sentinel_address: None,
             discovery: Discovery::default(),
             surroundings: None,
             other_ports: Vec::new(),
@@ -111,6 +117,9 @@ pub struct Discovery {
     pub sentinel_masters: Vec<String>,
     /// Default: off, since some clients use the error of `CLUSTER` to detect a standalone server.
     pub cluster_mode: ClusterMode,
+    /// Whether all nodes but one are replicas to every client, and not only to those that have asked
+    /// `SENTINEL` for replicas. Default: no, since some clients with one address need a master there.
+    pub shows_replicas_to_all: bool,
     /// Whether `CLIENT LIST` has the clients of all nodes. Default: no, since `CLIENT KILL` does not.
     pub lists_all_clients: bool,
 }
@@ -120,6 +129,7 @@ impl Default for Discovery {
         Discovery {
             sentinel_masters: vec!["mymaster".into()],
             cluster_mode: ClusterMode::Off,
+            shows_replicas_to_all: false,
             lists_all_clients: false,
         }
     }

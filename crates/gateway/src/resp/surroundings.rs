@@ -11,8 +11,20 @@ pub trait Surroundings: std::fmt::Debug + Send + Sync {
     /// Whether clients of this cluster find their nodes through `SENTINEL` or `CLUSTER`.
     fn has_discovering_clients(&self) -> bool;
 
-    /// A recent count of the keys. `None` means that a count has just begun.
-    fn key_counts(&self) -> Option<Vec<KeyCount>>;
+    /// Notes that a client asks for the replicas. Returns false until the other nodes know that.
+    fn add_replica_client(&self, client: u64) -> bool;
+
+    /// Whether a client has lately asked any node for the replicas.
+    fn is_replica_client(&self, client: u64) -> bool;
+
+    /// A recent count of the keys, for a request that has waited so long. `None` means that a count
+    /// has just begun.
+    fn key_counts(&self, waited: Duration) -> Option<Vec<KeyCount>>;
+
+    /// The other nodes' parts of the caches. `None` means that they are being asked.
+    fn other_cache_parts(&self) -> Option<Vec<CachePart>> {
+        Some(Vec::new())
+    }
 
     /// The lines of `CLIENT LIST` of the other nodes. `None` means that they are being asked.
     fn other_clients(&self) -> Option<String> {
@@ -30,10 +42,30 @@ pub struct Member {
     pub id: u64,
     /// Whether clients should be sent there: it is alive, and neither stopping nor being drained.
     pub takes_clients: bool,
-    /// Its advertised host and port without TLS.
+    /// Its Redis port.
+    pub resp: Addresses,
+    /// Its port that is only a Sentinel.
+    pub sentinel: Addresses,
+}
+
+/// The advertised hosts and ports of a listener.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Addresses {
+    /// Without TLS.
     pub plain: Option<(String, u16)>,
-    /// The same with TLS.
+    /// With TLS.
     pub tls: Option<(String, u16)>,
+}
+
+/// What one node knows of a cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CachePart {
+    /// The database or bucket.
+    pub bucket: Bucket,
+    /// About how many bytes it has in the shards that the node leads.
+    pub used_bytes: u64,
+    /// Keys that the node has evicted from it since it started.
+    pub evicted_keys: u64,
 }
 
 /// A line of `INFO keyspace`.

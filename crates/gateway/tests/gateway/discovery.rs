@@ -5,7 +5,8 @@ use api::Gateway;
 use base::{ConnId, Failure, NotDone};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use underpin_gateway::resp::{KeyCount, Member, Options, ProcessUsage, Surroundings};
+use std::time::Duration;
+use underpin_gateway::resp::{Addresses, KeyCount, Member, Options, ProcessUsage, Surroundings};
 
 const CONN: ConnId = ConnId(1);
 
@@ -19,8 +20,8 @@ impl Surroundings for Up {
         Some(Vec::from_iter((1..=3).map(|id| Member {
             id,
             takes_clients: self.0.contains(&id),
-            plain: plain(id),
-            tls: None,
+            resp: Addresses { plain: plain(id), tls: None },
+            sentinel: Addresses::default(),
         })))
     }
 
@@ -28,7 +29,15 @@ impl Surroundings for Up {
         true
     }
 
-    fn key_counts(&self) -> Option<Vec<KeyCount>> {
+    fn add_replica_client(&self, _: u64) -> bool {
+        true
+    }
+
+    fn is_replica_client(&self, _: u64) -> bool {
+        false
+    }
+
+    fn key_counts(&self, _: Duration) -> Option<Vec<KeyCount>> {
         Some(Vec::new())
     }
 

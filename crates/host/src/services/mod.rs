@@ -9,18 +9,23 @@
 //! | `users` | verifiers, access keys and changes of users |
 //! | `running`, `threads` | the listeners, and the threads that serve them |
 //! | `port`, `socket` | admit a listener's clients, and watch their streams |
-//! | `clients` | asks the other nodes for their Redis clients |
+//! | `other_nodes`, `clients`, `caches` | ask the other nodes for their Redis clients and their parts of caches |
+//! | `sentinel`, `replica_clients` | the Sentinel port, and the clients that have asked for replicas |
 //! | `cut_off` | sends the gRPC port's clients away from a node without a majority |
 //! | `usage` | the metrics of memory, connections and panics |
 
 mod address_book;
+mod caches;
 mod clients;
 mod cut_off;
 mod host;
 mod logins;
 mod nodes;
+mod other_nodes;
 mod port;
+mod replica_clients;
 mod running;
+mod sentinel;
 mod socket;
 mod surroundings;
 mod threads;
@@ -33,6 +38,7 @@ pub use logins::LoginQueues;
 pub use nodes::Advertised;
 pub use port::{Arrival, Port};
 pub use running::{Running, Sockets, Start};
+pub use sentinel::SENTINEL;
 pub use surroundings::RedisSurroundings;
 pub use threads::Threads;
 pub use users::DEV_KEY;

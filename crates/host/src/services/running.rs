@@ -2,7 +2,7 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{Port, RedisSurroundings, Threads, usage};
+use super::{Port, RedisSurroundings, SENTINEL, Threads, sentinel, usage};
 use crate::differences::Differences;
 use crate::proxies::ByListener;
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
@@ -128,7 +128,9 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         advertised,
     };
     let book = access.policy.book.clone();
-    let declared = Vec::from_iter(super::listeners(all).into_iter().chain([HTTP]));
+    let sentinel_address = listeners.plain.get(SENTINEL.name).copied();
+    let built_in = [HTTP].into_iter().chain(sentinel_address.map(|_| SENTINEL));
+    let declared = Vec::from_iter(super::listeners(all).into_iter().chain(built_in));
     let resources = Resources::new(start.request_memory_bytes, declared.len());
     let port = |listener: Listener| {
         let (share, resources) = (connections.share(connections_max), resources.clone());
@@ -170,6 +172,9 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let services = web::Services { all, routes: http, metrics, peers, context, sessions, checks };
     handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
     handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.database(), grpc));
+    handlers.extend(
+        sentinel_address.map(|at| (SENTINEL.name, sentinel::handler(server.cluster(), 0, at))),
+    );
 
     for (name, socket) in sockets {
         let listener = socket.set_nonblocking(true).and_then(|()| socket.try_into());
@@ -189,7 +194,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
             None => Handler::Service(ports[name].clone(), Arc::clone(&handlers[name])),
         };
         let (protocol, handler) = match *name {
-            "resp" => (Protocol::Redis, gateway(0)),
+            "resp" | "sentinel" => (Protocol::Redis, gateway(0)),
             "zookeeper" => (Protocol::ZooKeeper, gateway(1)),
             name if name == HTTP.name || name == GRPC.name => (Protocol::Http, service()),
             _ => (Protocol::Other, service()),

@@ -1,35 +1,52 @@
 //! What the Redis gateway learns from its process: the nodes' addresses, and figures for `INFO`.
 
+use super::SENTINEL;
+use super::caches::OtherCacheParts;
 use super::clients::OtherClients;
 use super::host::NodeHost;
-use gateway::resp::{KeyCount, Member, ProcessUsage, Surroundings};
+use super::replica_clients::ReplicaClients;
+use gateway::resp::{Addresses, CachePart, KeyCount, Member, ProcessUsage, Surroundings};
 use handle::peers::{Address, Node, Peers};
 use kit::Host;
 use runtime::usage::{Keys, known_keys};
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// How long `INFO` waits for a new count of the keys before it shows the previous one.
-const COUNT_WAIT: Duration = Duration::from_millis(100);
-
 /// The gateway starts before the services, and learns nothing until they run.
 #[derive(Debug, Default)]
-pub struct RedisSurroundings(OnceLock<(Weak<NodeHost>, Handle, OtherClients)>);
+pub struct RedisSurroundings(OnceLock<Parts>);
+
+#[derive(Debug)]
+struct Parts {
+    host: Weak<NodeHost>,
+    runtime: Handle,
+    clients: OtherClients,
+    caches: OtherCacheParts,
+    replica_clients: ReplicaClients,
+}
 
 impl RedisSurroundings {
     /// Call it inside the services' runtime.
     pub(super) fn connect(&self, host: &Arc<NodeHost>) {
-        let clients =
-            OtherClients::start(Peers::new(host.transport(), "clients"), host.node.clone());
-        self.0.get_or_init(|| (Arc::downgrade(host), Handle::current(), clients));
+        let peers = |name| Peers::new(host.transport(), name);
+        self.0.get_or_init(|| Parts {
+            host: Arc::downgrade(host),
+            runtime: Handle::current(),
+            clients: OtherClients::start(peers("clients"), host.node.clone()),
+            caches: OtherCacheParts::start(peers("caches"), host.node.clone()),
+            replica_clients: ReplicaClients::start(peers("replica-clients")),
+        });
+    }
+
+    fn with<T>(&self, ask: impl FnOnce(&Parts) -> T) -> Option<T> {
+        let parts = self.0.get()?;
+        let _entered = parts.runtime.enter();
+        Some(ask(parts))
     }
 
     fn with_host<T>(&self, ask: impl FnOnce(&NodeHost) -> T) -> Option<T> {
-        let (host, runtime, _) = self.0.get()?;
-        let _entered = runtime.enter();
-        Some(ask(&*host.upgrade()?))
+        self.with(|parts| Some(ask(&*parts.host.upgrade()?)))?
     }
 }
 
@@ -38,14 +55,11 @@ impl Surroundings for RedisSurroundings {
         self.with_host(|host| {
             // Such a node cannot tell which of the others are alive, and cannot serve clients itself.
             let is_cut_off = host.node.is_cut_off();
-            let resp = |listeners: &BTreeMap<String, Address>| {
-                listeners.get("resp").map(|at| (at.host.clone(), at.port))
-            };
             let member = |node: &Node| Member {
                 id: node.id,
                 takes_clients: node.is_up() && !node.draining && !is_cut_off,
-                plain: resp(&node.listeners),
-                tls: resp(&node.tls_listeners),
+                resp: addresses(node, "resp"),
+                sentinel: addresses(node, SENTINEL.name),
             };
             Some(host.nodes.for_discovery()?.iter().map(member).collect())
         })?
@@ -55,8 +69,16 @@ impl Surroundings for RedisSurroundings {
         self.with_host(|host| host.nodes.has_discovering_clients()).unwrap_or(false)
     }
 
-    fn key_counts(&self) -> Option<Vec<KeyCount>> {
-        let counts = self.with_host(|host| known_keys(&host.node, host.nodes.count(), COUNT_WAIT));
+    fn add_replica_client(&self, client: u64) -> bool {
+        self.with(|parts| parts.replica_clients.add(client)).unwrap_or(true)
+    }
+
+    fn is_replica_client(&self, client: u64) -> bool {
+        self.0.get().is_some_and(|parts| parts.replica_clients.contains(client))
+    }
+
+    fn key_counts(&self, waited: Duration) -> Option<Vec<KeyCount>> {
+        let counts = self.with_host(|host| known_keys(&host.node, host.nodes.count(), waited));
         let count = |Keys { bucket, count, expiring, ttl_ms_mean }| KeyCount {
             bucket,
             keys: count,
@@ -66,10 +88,12 @@ impl Surroundings for RedisSurroundings {
         Some(counts.unwrap_or(Some(Vec::new()))?.into_iter().map(count).collect())
     }
 
+    fn other_cache_parts(&self) -> Option<Vec<CachePart>> {
+        self.with(|parts| parts.caches.parts()).unwrap_or(Some(Vec::new()))
+    }
+
     fn other_clients(&self) -> Option<String> {
-        let Some((_, runtime, clients)) = self.0.get() else { return Some(String::new()) };
-        let _entered = runtime.enter();
-        clients.lines()
+        self.with(|parts| parts.clients.lines()).unwrap_or(Some(String::new()))
     }
 
     fn usage(&self) -> ProcessUsage {
@@ -80,6 +104,12 @@ impl Surroundings for RedisSurroundings {
         });
         usage.unwrap_or_default()
     }
+}
+
+fn addresses(node: &Node, listener: &str) -> Addresses {
+    let pair = |at: &Address| (at.host.clone(), at.port);
+    let [plain, tls] = [&node.listeners, &node.tls_listeners].map(|it| it.get(listener).map(pair));
+    Addresses { plain, tls }
 }
 
 /// `utime` and `stime` of proc(5), which Linux counts in hundredths of a second.

@@ -3,8 +3,7 @@
 use super::parts::parts;
 use super::problem::{Place, Problem, lookalike, suggest_key, suggest_section};
 use super::settings::{Kind, SETTINGS, Setting, find, sections};
-use super::{Address, Config, PeerTls, Tls, Value, proxies};
-use crate::services;
+use super::{Address, Config, PeerTls, Tls, Value, optional_listeners, proxies};
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
@@ -275,6 +274,7 @@ impl Loaded {
                 matches!(setting.section, "auth" | "tls" | "peer_tls" | "audit" | "traces")
                     || matches!(setting.section, "listen" | "storage" | "secrets" | "proxies")
                     || matches!(setting.full_name, sizing::REQUESTS | sizing::IO_THREADS)
+                    || sql::cache_sizes(0).iter().any(|(name, _)| *name == setting.full_name)
                     || matches!(setting.kind, Kind::List(_));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
@@ -314,6 +314,10 @@ impl Loaded {
         };
         self.advertise_resp(&mut advertised, &mut problems);
         self.check_ports(&mut problems);
+        if self.values.contains_key("tls.sentinel") && !self.values.contains_key("tls.resp") {
+            let what = "`tls.sentinel` sends its clients to `tls.resp`, which is not set";
+            problems.push(self.about("tls.sentinel", what.into(), "set `tls.resp` too".into()));
+        }
         self.check_peers(&mut problems);
         if !problems.is_empty() {
             return Err(problems);
@@ -327,7 +331,7 @@ impl Loaded {
             peer: self.address("listen.peer"),
             zookeeper: self.address("listen.zookeeper"),
             http: self.address("listen.http"),
-            listeners: self.addresses("listen", services::listeners().iter().map(|it| it.name)),
+            listeners: self.addresses("listen", optional_listeners()),
             services: super::services::values(|name| Some(self.values.get(name)?.0.clone())),
             cluster: ClusterId(self.cluster()),
             peers,
@@ -377,7 +381,8 @@ impl Loaded {
             _ => Discovery::default().sentinel_masters,
         };
         let lists_all_clients = self.text("redis.client_list") == "cluster";
-        Discovery { sentinel_masters, cluster_mode, lists_all_clients }
+        let shows_replicas_to_all = self.text("redis.replicas_shown_to") == "all";
+        Discovery { sentinel_masters, cluster_mode, shows_replicas_to_all, lists_all_clients }
     }
 
     fn login_required(&self) -> bool {
@@ -445,7 +450,7 @@ impl Loaded {
 
     /// The listeners with TLS. Outside loopback they need the same protection as the plain ones.
     fn tls(&self, password: bool, problems: &mut Vec<Problem>) -> Option<Tls> {
-        let names = ["tls.resp", "tls.zookeeper", "tls.http"];
+        let names = ["tls.resp", "tls.sentinel", "tls.zookeeper", "tls.http"];
         let client_ca = self.path("tls.client_ca");
         let names_users = self.text("tls.client_user") == "common-name";
         if names_users && client_ca.is_none() {
@@ -453,11 +458,13 @@ impl Loaded {
                 "`tls.client_user` needs client certificates, but none are requested".to_owned();
             problems.push(self.about("tls.client_user", what, "set `tls.client_ca`".to_owned()));
         }
+        let has_login = (
+            password || client_ca.is_some(),
+            "set `auth.password`, `auth.login` or `tls.client_ca`",
+        );
         let safe = [
-            (
-                password || client_ca.is_some(),
-                "set `auth.password`, `auth.login` or `tls.client_ca`",
-            ),
+            has_login,
+            has_login,
             (
                 client_ca.is_some() || self.tree_may_be_reached(),
                 "set `tls.client_ca`, `auth.login` or `listen.zookeeper_open_to`",
@@ -473,9 +480,10 @@ impl Loaded {
                 problems.push(self.about(name, what, help.to_owned()));
             }
         }
-        let of_services = services::listeners().into_iter().map(|listener| listener.name);
-        let listeners =
-            self.addresses("tls", ["resp", "zookeeper", "http"].into_iter().chain(of_services));
+        let listeners = self.addresses(
+            "tls",
+            ["resp", "zookeeper", "http"].into_iter().chain(optional_listeners()),
+        );
         let first = &format!("tls.{}", listeners.keys().next()?);
         let (Some(certificate), Some(key)) = (self.path("tls.certificate"), self.path("tls.key"))
         else {
@@ -568,12 +576,10 @@ impl Loaded {
                 format!("`{name}` is {address}, which other machines reach{route}, and {danger}");
             problems.push(self.about(name, what, format!("{remedy}, or {otherwise}")));
         };
-        check(
-            "listen.resp",
-            password,
-            "no password is set",
-            "set `auth.password`, `auth.password_file` or `auth.login`",
-        );
+        for name in ["listen.resp", "listen.sentinel"] {
+            let remedy = "set `auth.password`, `auth.password_file` or `auth.login`";
+            check(name, password, "no password is set", remedy);
+        }
         check(
             "listen.zookeeper",
             self.tree_may_be_reached(),
@@ -611,17 +617,15 @@ impl Loaded {
         to.tls.extend(tls.map(|it| ("resp", it)));
     }
 
-    /// The settings `SECTION.NAME_advertised` of the services' listeners, by name.
+    /// The settings `SECTION.NAME_advertised` of the optional listeners, by name.
     fn advertised_in(
         &self,
         section: &str,
         problems: &mut Vec<Problem>,
     ) -> BTreeMap<&'static str, Address> {
-        let told = |listener: kit::Listener| {
-            let name = format!("{section}.{}_advertised", listener.name);
-            Some((listener.name, self.told(&name, problems)?))
-        };
-        services::listeners().into_iter().filter_map(told).collect()
+        let told =
+            |name| Some((name, self.told(&format!("{section}.{name}_advertised"), problems)?));
+        optional_listeners().filter_map(told).collect()
     }
 
     fn told(&self, name: &str, problems: &mut Vec<Problem>) -> Option<Address> {

@@ -66,7 +66,7 @@ pub struct Config {
     pub peer: Address,
     /// Health and metrics.
     pub http: Address,
-    /// The services' listeners without TLS, by name.
+    /// The optional listeners without TLS, by name.
     pub listeners: BTreeMap<&'static str, Address>,
     /// The addresses that clients are told instead of those of the listeners.
     pub advertised: host::services::Advertised,
@@ -118,6 +118,11 @@ pub struct Config {
     pub numbers: BTreeMap<&'static str, u64>,
     /// How much is logged.
     pub log_level: tracing::Level,
+}
+
+/// The names of the listeners that are open only if they are set.
+fn optional_listeners() -> impl Iterator<Item = &'static str> {
+    crate::services::listeners().into_iter().chain([host::services::SENTINEL]).map(|it| it.name)
 }
 
 /// TLS listeners.

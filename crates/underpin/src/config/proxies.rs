@@ -1,6 +1,5 @@
 //! The section `[proxies]`.
 
-use crate::services;
 use host::proxies::ByListener;
 use kit::proxy::{HeaderName, Networks, Proxies};
 use std::collections::BTreeMap;
@@ -78,8 +77,8 @@ pub fn check_network(text: &str) -> Result<(), String> {
 }
 
 pub fn check_listener(text: &str) -> Result<(), String> {
-    let of_services = services::listeners().into_iter().map(|listener| listener.name);
-    check_among(text, &Vec::from_iter(["resp", "zookeeper", "http"].into_iter().chain(of_services)))
+    let names = ["resp", "zookeeper", "http"].into_iter().chain(super::optional_listeners());
+    check_among(text, &Vec::from_iter(names))
 }
 
 pub fn check_http_listener(text: &str) -> Result<(), String> {

@@ -136,6 +136,28 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "listen.sentinel",
+        section: "listen",
+        key: "sentinel",
+        kind: Kind::Address,
+        default: "",
+        about: &[
+            "An address that is only a Redis Sentinel, usually with port 26379. StackExchange.Redis",
+            "needs it. Outside loopback it needs [auth] password or login.",
+        ],
+    },
+    Setting {
+        full_name: "listen.sentinel_advertised",
+        section: "listen",
+        key: "sentinel_advertised",
+        kind: Kind::Address,
+        default: "",
+        about: &[
+            "The address that SENTINEL SENTINELS reports for `sentinel`, if that is behind a port",
+            "mapping.",
+        ],
+    },
+    Setting {
         full_name: "listen.zookeeper",
         section: "listen",
         key: "zookeeper",
@@ -414,6 +436,25 @@ const BUILT_IN: &[Setting] = &[
         ],
     },
     Setting {
+        full_name: "tls.sentinel",
+        section: "tls",
+        key: "sentinel",
+        kind: Kind::Address,
+        default: "",
+        about: &[
+            "The same as [listen] sentinel with TLS. It names the addresses of [tls] resp, and needs",
+            "the same protection.",
+        ],
+    },
+    Setting {
+        full_name: "tls.sentinel_advertised",
+        section: "tls",
+        key: "sentinel_advertised",
+        kind: Kind::Address,
+        default: "",
+        about: &["The same as [listen] sentinel_advertised with TLS."],
+    },
+    Setting {
         full_name: "tls.zookeeper",
         section: "tls",
         key: "zookeeper",
@@ -553,6 +594,17 @@ const BUILT_IN: &[Setting] = &[
         about: &[
             "The master names that clients in Sentinel mode ask for. Each stands for the whole",
             "cluster. Without this setting, the only name is `mymaster`.",
+        ],
+    },
+    Setting {
+        full_name: "redis.replicas_shown_to",
+        section: "redis",
+        key: "replicas_shown_to",
+        kind: Kind::Choice(&["sentinel-clients", "all"]),
+        default: "sentinel-clients",
+        about: &[
+            "To which clients all nodes but one call themselves replicas. A standalone client that",
+            "is given several addresses, such as valkey-glide, needs `all`.",
         ],
     },
     Setting {

@@ -329,5 +329,5 @@ fn all_examples_of_the_guide_can_be_pasted_into_one_file() {
     }
     let config = Folder::new("guide", &toml).load().map_err(|it| format!("{it:?}")).unwrap();
     let listeners = Vec::from_iter(config.listeners.into_keys());
-    assert_eq!(listeners, ["grpc", "kafka", "mysql", "s3", "thrift"]);
+    assert_eq!(listeners, ["grpc", "kafka", "mysql", "s3", "sentinel", "thrift"]);
 }

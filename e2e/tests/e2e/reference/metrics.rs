@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::process::Process;
-use underpin_e2e::{place, wait};
+use underpin_e2e::{place, resp, wait};
 
 const INTRODUCTION: &str = "\
 Nodes and load balancers serve these metrics at `/metrics`, in Prometheus' text format. Times are in \
@@ -14,8 +14,12 @@ seconds and sizes in bytes. [Monitoring](../guide/monitoring.md) says what to al
 ";
 
 pub fn markdown(dev: &Dev) -> String {
-    // These appear last, since they need an exchange with a peer and a count of the keys.
-    let late = ["underpin_peer_clock_offset_seconds{", "underpin_keys{"];
+    resp::ask_patiently(
+        dev.addresses()[0],
+        &["UNDERPIN.BUCKET", "LIMIT", "1", "1gb", "noeviction"],
+    );
+    // These appear last, since they need an exchange with a peer, a count of the keys and a new map.
+    let late = ["underpin_peer_clock_offset_seconds{", "underpin_keys{", "underpin_cache_"];
     let node = wait::until("all metrics of a node", wait::READY, || {
         fetch(http_address(dev), "/metrics")
             .filter(|page| late.iter().all(|name| page.contains(name)))

@@ -62,14 +62,6 @@ pub fn rewrite(out: &mut Out) {
     write_status(out, Ok("Background append only file rewriting started"));
 }
 
-/// ROLE: every node takes writes.
-pub fn role(out: &mut Out) {
-    out.array(3);
-    out.bulk(b"master");
-    out.integer(0);
-    out.array(0);
-}
-
 /// LOLWUT
 pub fn lolwut(options: &Options, out: &mut Out) {
     let text = format!("Underpin {}, Redis ver. {REDIS_VERSION}\n", options.version);

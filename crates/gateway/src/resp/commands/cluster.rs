@@ -35,8 +35,10 @@ pub fn cluster(server: &Server, conn: &Conn, args: &[Bytes], out: &mut Out) {
 
 fn answer(server: &Server, conn: &Conn, args: &[Bytes]) -> Result<Answer, CommandError> {
     let options = &server.options;
-    if options.discovery.cluster_mode == ClusterMode::Off {
-        return Err(DISABLED);
+    match options.discovery.cluster_mode {
+        ClusterMode::Off => return Err(DISABLED),
+        ClusterMode::On if detects_clusters(conn) => return Err(DISABLED),
+        ClusterMode::On | ClusterMode::Announced => {}
     }
     let words = ["info", "keyslot", "myid", "nodes", "shards", "slots"];
     let word = words.into_iter().find(|word| is(&args[1], word)).ok_or_else(|| {
@@ -46,7 +48,7 @@ fn answer(server: &Server, conn: &Conn, args: &[Bytes]) -> Result<Answer, Comman
     if args.len() != 2 + usize::from(word == "keyslot") {
         return Err(arity(&format!("cluster|{word}")));
     }
-    let mut nodes = server.directory.ranked(options, conn, b"");
+    let mut nodes = server.directory.ranked(options, conn);
     nodes.retain(|node| node.is_up);
     Ok(match word {
         "keyslot" => Answer::Integer(key_slot(&args[2]).into()),
@@ -57,6 +59,15 @@ fn answer(server: &Server, conn: &Conn, args: &[Bytes]) -> Result<Answer, Comman
         "shards" => shards(&nodes, has_tls(options, conn)),
         _ => slots(&nodes),
     })
+}
+
+/// StackExchange.Redis has no setting for Cluster mode. It enters that mode whenever CLUSTER NODES
+/// succeeds, and then refuses other databases and keys in several slots. Before 2.7, it has its library
+/// only in its default client name.
+fn detects_clusters(conn: &Conn) -> bool {
+    const LIBRARY: &[u8] = b"SE.Redis";
+    let names = [&conn.state.lib_name, &conn.state.name];
+    names.iter().any(|name| name.windows(LIBRARY.len()).any(|it| it == LIBRARY))
 }
 
 fn text(text: impl Into<String>) -> Answer {

@@ -5,6 +5,7 @@ use crate::guard::Guard;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{self, CommandError, NO_PASSWORD, SYNTAX, WRONG_PASS};
+use crate::resp::reply::role::Role;
 use crate::resp::server::access;
 use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, ConnId, Time};
@@ -82,7 +83,7 @@ pub fn auth(
 /// HELLO [version [AUTH username password] [SETNAME name]]. The reply is in the new version.
 pub fn hello(
     state: &mut State,
-    id: ConnId,
+    (id, role): (ConnId, &Role),
     anonymous: AnonymousAccess,
     guard: &Guard,
     args: &[Bytes],
@@ -92,7 +93,7 @@ pub fn hello(
     let login = access::credentials(args).and_then(|(user, _)| attempt(user, &greeted));
     let mut out = Out::new(buffer, state.resp3);
     match greeted {
-        Ok(()) => write_hello(id, &mut out),
+        Ok(()) => write_hello(id, role, &mut out),
         Err(wrong) => out.error(wrong.as_bytes()),
     }
     login
@@ -165,8 +166,13 @@ fn greet(
     Ok(())
 }
 
-fn write_hello(id: ConnId, out: &mut Out) {
-    out.map(7);
+fn write_hello(id: ConnId, role: &Role, out: &mut Out) {
+    let role_name: Option<&[u8]> = match role {
+        Role::Master => Some(b"master"),
+        Role::Replica { .. } => Some(b"replica"),
+        Role::Sentinel { .. } => None,
+    };
+    out.map(6 + usize::from(role_name.is_some()));
     out.bulk(b"server");
     out.bulk(b"redis");
     out.bulk(b"version");
@@ -176,9 +182,11 @@ fn write_hello(id: ConnId, out: &mut Out) {
     out.bulk(b"id");
     out.integer(id.0 as i64);
     out.bulk(b"mode");
-    out.bulk(b"standalone");
-    out.bulk(b"role");
-    out.bulk(b"master");
+    out.bulk(role.mode().as_bytes());
+    if let Some(name) = role_name {
+        out.bulk(b"role");
+        out.bulk(name);
+    }
     out.bulk(b"modules");
     out.array(0);
 }

@@ -15,7 +15,8 @@ fn plan(call: channel::Call, shown: ChannelFormat) -> Plan {
     Ok((Call::Channel(Box::new(call)), Format::Channel(shown)))
 }
 
-fn kind(name: &str) -> Kind {
+/// The kind of subscription that a command is about.
+pub fn kind(name: &str) -> Kind {
     match name.as_bytes()[0] {
         b'p' => Kind::Pattern,
         b's' if name.starts_with("ss") || name.starts_with("sun") => Kind::Sharded,

@@ -3,13 +3,21 @@
 //! One live node is the client's master (`server/discovery.rs`). The other nodes are its replicas, and
 //! its other Sentinels. Only the subcommands that clients use to find a server exist.
 
+use super::pubsub;
 use crate::resp::conn::Conn;
 use crate::resp::reply::errors::{CommandError, arity};
+use crate::resp::reply::pubsub::write_step;
 use crate::resp::server::discovery::Endpoint;
+use crate::resp::server::sentinel_events;
 use crate::resp::server::shared::Server;
+use crate::resp::table::Spec;
 use base::Bytes;
+use bytes::BytesMut;
 use state::redis::args::is;
 use wire::resp::Out;
+
+/// How many bytes of names a connection to the Sentinel port may subscribe to.
+const SUBSCRIBED_BYTES_MAX: usize = 8 << 10;
 
 const ABOUT_ONE: [&str; 5] =
     ["get-master-addr-by-name", "master", "replicas", "slaves", "sentinels"];
@@ -21,17 +29,61 @@ pub fn sentinel(server: &Server, conn: &Conn, args: &[Bytes], out: &mut Out) {
     }
 }
 
+/// Whether a request of SENTINEL asks for the replicas.
+pub fn lists_replicas(args: &[Bytes]) -> bool {
+    is(&args[1], "replicas") || is(&args[1], "slaves")
+}
+
+/// SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE on the Sentinel port. The node is not told, so no
+/// message of an application arrives there.
+pub fn subscribe(
+    server: &Server,
+    conn: &mut Conn,
+    spec: &Spec,
+    args: &[Bytes],
+    buffer: &mut BytesMut,
+) {
+    let (kind, out) = (pubsub::kind(spec.name), &mut Out::new(buffer, conn.state.resp3));
+    let (mut names, ends) = (args[1..].to_vec(), spec.name.ends_with("unsubscribe"));
+    let all = conn.ongoing.subscriptions.iter().map(|(_, name)| name).chain(&names);
+    let bytes = all.map(|name| 1 + name.len()).sum::<usize>();
+    if !ends && bytes > SUBSCRIBED_BYTES_MAX {
+        let text = format!(
+            "ERR these subscriptions have {bytes} bytes, and the Sentinel port allows \
+             {SUBSCRIBED_BYTES_MAX}; subscribe only to Sentinel's events here"
+        );
+        return out.error(text.as_bytes());
+    }
+    if names.is_empty() {
+        let all = conn.ongoing.subscriptions.iter().filter(|(of, _)| *of == kind);
+        names.extend(all.map(|(_, name)| name.clone()));
+    }
+    if names.is_empty() {
+        write_step(spec, None, conn.ongoing.subscriptions.len(), out);
+    }
+    for name in names.chunks(1) {
+        if ends {
+            conn.ongoing.unsubscribe(kind, name);
+        } else {
+            sentinel_events::note_subscription(server, conn, kind, name);
+            conn.ongoing.subscribe(kind, name);
+        }
+        write_step(spec, name.first(), conn.ongoing.subscriptions.len(), out);
+    }
+    let of_kind = conn.ongoing.subscriptions.iter().filter(|(of, _)| *of == kind);
+    *conn.subscriber.counts.of(kind) = of_kind.count();
+}
+
 fn answer(server: &Server, conn: &Conn, args: &[Bytes], out: &mut Out) -> Result<(), CommandError> {
     let names = &server.options.discovery.sentinel_masters;
-    let ranked = |name: &str| server.directory.ranked(&server.options, conn, name.as_bytes());
+    let nodes = server.directory.ranked(&server.options, conn);
     if is(&args[1], "masters") {
         if args.len() != 2 {
             return Err(arity("sentinel|masters"));
         }
-        let masters = names.iter().map(|name| (name, ranked(name)));
-        let masters = Vec::from_iter(masters.filter(|(_, nodes)| !nodes.is_empty()));
-        out.array(masters.len());
-        masters.iter().for_each(|(name, nodes)| write_master(name, nodes, out));
+        let names = if nodes.is_empty() { &[] } else { &names[..] };
+        out.array(names.len());
+        names.iter().for_each(|name| write_master(name, &nodes, out));
         return Ok(());
     }
     let word = ABOUT_ONE.into_iter().find(|word| is(&args[1], word)).ok_or_else(|| {
@@ -41,10 +93,9 @@ fn answer(server: &Server, conn: &Conn, args: &[Bytes], out: &mut Out) -> Result
     })?;
     let [_, _, asked] = args else { return Err(arity(&format!("sentinel|{word}"))) };
     let name = names.iter().find(|name| name.as_bytes() == asked);
-    let nodes = name.map(|name| ranked(name)).unwrap_or_default();
     if word == "get-master-addr-by-name" {
         // Without an answer, a client asks its next Sentinel.
-        match nodes.first().filter(|master| master.is_up) {
+        match nodes.first().filter(|master| master.is_up && name.is_some()) {
             Some(master) => {
                 out.array(2);
                 out.bulk(master.host.as_bytes());
@@ -65,7 +116,7 @@ fn answer(server: &Server, conn: &Conn, args: &[Bytes], out: &mut Out) -> Result
         "master" => write_master(name, &nodes, out),
         "sentinels" => {
             // Clients remember these, so they get the master too: it may be the only one left.
-            let live = Vec::from_iter(nodes.iter().filter(|node| node.is_up));
+            let live = server.directory.sentinels(&server.options, conn);
             out.array(live.len());
             live.iter().for_each(|node| write_server(&node.name(), "sentinel", node, &[], out));
         }

@@ -2,17 +2,23 @@
 //! STATS, UNDERPIN.STATUS and UNDERPIN.TRANSFER.
 
 use super::info;
+use crate::resp::conn::Conn;
 use crate::resp::reply::errors::SYNTAX;
 use crate::resp::reply::format::{Format, Plan};
-use crate::resp::reply::status::StatusFormat;
+use crate::resp::reply::status::{InfoRequest, StatusFormat};
+use crate::resp::server::shared::Server;
+use crate::resp::server::{access, discovery};
+use crate::resp::table::Spec;
 use api::Call;
 use base::{Bytes, NodeId, ShardId};
-use state::kv::Bucket;
 use state::redis::args::{integer, is, natural};
 
 /// INFO [section ...]
-pub fn info(selected: Bucket, args: &[Bytes]) -> Plan {
-    Ok((Call::Status, Format::Status(StatusFormat::Info(info::sections(&args[1..]), selected))))
+pub fn info(server: &Server, conn: &Conn, spec: &Spec, args: &[Bytes]) -> Plan {
+    let (sections, role) = (info::sections(conn, &args[1..]), discovery::role(server, conn));
+    let has_rule = access::has_rule(conn, server, spec, args);
+    let asked = Box::new(InfoRequest { sections, selected: conn.state.db, role, has_rule });
+    Ok((Call::Status, Format::Status(StatusFormat::Info(asked))))
 }
 
 /// MEMORY STATS

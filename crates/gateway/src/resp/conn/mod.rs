@@ -55,9 +55,15 @@ pub struct Conn {
     pub address: String,
     /// The address that it connected to.
     pub local: String,
+    /// That is the address of a listener that is only a Sentinel.
+    pub is_of_sentinel: bool,
+    /// It has subscribed to events of Sentinel.
+    pub hears_events: bool,
     pub opened: Mono,
     /// When it last sent something.
     pub used: Mono,
+    /// Since when its stalled request has waited for the host of the gateway.
+    pub waits_for_host_since: Option<Mono>,
     /// The last command's name.
     pub last: &'static str,
     /// What a transaction may change, and change back.
@@ -104,8 +110,11 @@ impl Conn {
             id,
             address,
             local: String::new(),
+            is_of_sentinel: false,
+            hears_events: false,
             opened: now.mono,
             used: now.mono,
+            waits_for_host_since: None,
             last: "NULL",
             state: State::new(),
             origin: Origin::default(),

@@ -4,8 +4,8 @@
 use crate::resp::commands::pubsub;
 use crate::resp::conn::Conn;
 use crate::resp::reply::errors::{self, CommandError, NO_AUTH};
-use crate::resp::server::access;
 use crate::resp::server::shared::Server;
+use crate::resp::server::{access, sentinel_access};
 use crate::resp::table::{self, Spec};
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, Time};
@@ -18,6 +18,10 @@ pub fn admit(
     spec: &'static Spec,
     args: &[Bytes],
 ) -> Result<(), CommandError> {
+    if conn.is_of_sentinel && !sentinel_access::is_on_port(spec) {
+        let hint = b"(this port is only a Sentinel; send other commands to the Redis port)";
+        return Err([table::unknown(args).as_bytes(), hint].concat().into());
+    }
     if !spec.takes(args.len()) {
         return Err(errors::arity(spec.name));
     }

@@ -6,7 +6,7 @@ use super::{exec, handlers, wrappers};
 use crate::guard::sleep;
 use crate::resp::commands::filtered_scan::{self, ScanStep};
 use crate::resp::commands::pause::{self, Unblock};
-use crate::resp::commands::{buckets, info, pubsub, system_buckets, transaction};
+use crate::resp::commands::{buckets, info, pubsub, sentinel, system_buckets, transaction};
 use crate::resp::conn::Conn;
 use crate::resp::options::ClusterMode;
 use crate::resp::reply::errors::{CommandError, exec_abort};
@@ -14,7 +14,7 @@ use crate::resp::reply::format::{Format, Plan};
 use crate::resp::reply::pubsub::ChannelFormat;
 use crate::resp::reply::scan::write_page;
 use crate::resp::server::shared::Server;
-use crate::resp::server::{access, login};
+use crate::resp::server::{access, discovery, login};
 use crate::resp::table::{
     self, CallCommand as C, Context, FlowCommand as F, LocalCommand as L, Run, Spec,
 };
@@ -25,12 +25,16 @@ use state::keyspace::spec::{Group, PUBSUB, READ, WRITE};
 use state::kv::Op;
 use state::leaderless::is_leaderless;
 use state::redis::Shape;
+use std::time::Duration;
 use wire::resp::Out;
 
 /// How long a paused connection waits before it looks whether the pause goes on.
 const LOOK_MS: u64 = 50;
 /// The same for one that waits for the host to ask the nodes, or to count the keys.
 const HOST_MS: u64 = 2;
+/// After this long, a role is answered from the nodes as they were last known. A node that has not
+/// reached its cluster has no list of them, and must still answer HELLO and INFO.
+const ROLE_WAIT: Duration = Duration::from_secs(1);
 
 /// Executes a command. CLIENT UNBLOCK is returned to the caller, because it resumes the requests of
 /// another connection.
@@ -85,8 +89,13 @@ pub fn execute(
                 conn.pipeline.wait_for(seq); // As Redis does: what follows comes after it.
             }
         }
-        Run::Call(_) | Run::Local(_) if waits_for_host(server, spec, args) => {
+        Run::Call(_) | Run::Local(_) if waits_for_host(conn, server, now, spec, args) => {
             send_and_retry(conn, server, &context, sleep(HOST_MS), args, cost, out);
+        }
+        Run::Call(C::Subscribe | C::Unsubscribe) if conn.is_of_sentinel => {
+            reply(conn, server, spec, |conn, server, buffer| {
+                sentinel::subscribe(server, conn, spec, args, buffer);
+            });
         }
         Run::Call(command) => match handlers::call(command, conn, server, &context, args) {
             Ok((call, format)) => {
@@ -113,17 +122,50 @@ pub fn execute(
 
 /// Fetches what a command needs from the host. Returns whether that is not there yet.
 #[inline(never)]
-fn waits_for_host(server: &mut Server, spec: &Spec, args: &[Bytes]) -> bool {
+fn waits_for_host(
+    conn: &mut Conn,
+    server: &mut Server,
+    now: Time,
+    spec: &Spec,
+    args: &[Bytes],
+) -> bool {
+    let since = conn.waits_for_host_since.take().unwrap_or(now.mono);
+    let waits = lacks_facts(conn, server, Duration::from_nanos(now.mono.since(since)), spec, args);
+    conn.waits_for_host_since = waits.then_some(since);
+    waits
+}
+
+fn lacks_facts(
+    conn: &Conn,
+    server: &mut Server,
+    waited: Duration,
+    spec: &Spec,
+    args: &[Bytes],
+) -> bool {
+    let lacks_nodes = |server: &mut Server| !server.directory.refresh(&server.options);
+    let lacks_role = |server: &mut Server| {
+        discovery::has_role(&server.options, conn) && lacks_nodes(server) && waited < ROLE_WAIT
+    };
     match spec.run {
-        Run::Local(L::Cluster) if server.options.discovery.cluster_mode == ClusterMode::Off => {
-            false
+        Run::Local(L::Cluster) => {
+            server.options.discovery.cluster_mode != ClusterMode::Off && lacks_nodes(server)
         }
-        Run::Local(L::Cluster | L::Sentinel) => !server.directory.refresh(&server.options),
+        Run::Local(L::Sentinel) => {
+            let has_rule = access::has_rule(conn, server, spec, args);
+            lacks_nodes(server)
+                || sentinel::lists_replicas(args)
+                    && !discovery::asks_for_replicas(&server.options, conn, has_rule)
+        }
+        Run::Local(L::Hello | L::Role) => lacks_role(server),
         Run::Local(L::ClientList) => {
             server.options.discovery.lists_all_clients && !server.refresh_other_clients()
         }
         Run::Call(C::Info) => {
-            info::sections(&args[1..]).contains(&"Keyspace") && !server.refresh_key_counts()
+            let sections = info::sections(conn, &args[1..]);
+            let has = |names: &[&str]| names.iter().any(|name| sections.contains(name));
+            has(&["Replication", "Sentinel"]) && lacks_role(server)
+                || has(&["Keyspace"]) && !server.refresh_key_counts(waited)
+                || has(&["Memory", "Stats", "Underpin"]) && !server.refresh_cache_parts()
         }
         _ => false,
     }

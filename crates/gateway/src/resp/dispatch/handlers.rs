@@ -9,8 +9,8 @@ use crate::resp::commands::{
 };
 use crate::resp::conn::Conn;
 use crate::resp::reply::format::Plan;
-use crate::resp::server::login;
 use crate::resp::server::shared::Server;
+use crate::resp::server::{discovery, login, sentinel_events};
 use crate::resp::table::{CallCommand as C, Context, LocalCommand as L};
 use base::{Bytes, Time};
 use bytes::BytesMut;
@@ -52,7 +52,9 @@ pub fn local(
         L::NoModules => admin::no_modules(out),
         L::Replicaof => admin::replicaof(args, out),
         L::Rewrite => admin::rewrite(out),
-        L::Role => admin::role(out),
+        L::Role => {
+            discovery::role(server, conn).write(&server.options.discovery.sentinel_masters, out)
+        }
         L::Shutdown => admin::shutdown(out),
         L::Quorum => buckets::quorum(&mut conn.state, args, out),
         L::ClientGetname => client::getname(&conn.state, out),
@@ -88,8 +90,10 @@ pub fn local(
         }
         L::Echo => connection::echo(args, out),
         L::Hello => {
+            let role = discovery::role(server, conn);
             let (state, anonymous) = (&mut conn.state, conn.origin.anonymous);
-            let login = connection::hello(state, conn.id, anonymous, &server.guard, args, buffer);
+            let login =
+                connection::hello(state, (conn.id, &role), anonymous, &server.guard, args, buffer);
             record_login(conn, server, now, login);
         }
         L::Ping => connection::ping(conn.is_only_subscriber(), args, out),
@@ -143,7 +147,11 @@ pub fn call(
         C::PubsubCounts => pubsub::counts(context, args),
         C::PubsubNames => pubsub::names(context, args),
         C::PubsubPatterns => pubsub::patterns(),
-        C::Subscribe => pubsub::subscribe(&mut conn.ongoing, context, args),
+        C::Subscribe => {
+            let kind = pubsub::kind(context.spec.name);
+            sentinel_events::note_subscription(server, conn, kind, &args[1..]);
+            pubsub::subscribe(&mut conn.ongoing, context, args)
+        }
         C::Unsubscribe => pubsub::unsubscribe(&mut conn.ongoing, context, args),
         C::Recover => recover::recover(args),
         C::Dbsize => scan::dbsize(context),
@@ -156,7 +164,7 @@ pub fn call(
         C::Shard => shards::shard(context, args),
         C::SnapshotAllBuckets => snapshot::all_buckets(args),
         C::SnapshotOneBucket => snapshot::one_bucket(context, args),
-        C::Info => status::info(context.db, args),
+        C::Info => status::info(server, conn, context.spec, args),
         C::Status => status::status(args),
         C::StatusMemory => status::memory(),
         C::Transfer => status::transfer(args),

@@ -21,11 +21,13 @@ use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Body, Slot};
 use crate::resp::server::access::{self, Ready};
 use crate::resp::server::shared::Server;
-use crate::resp::server::{discovery, quota, revocation};
+use crate::resp::server::{audit, discovery, quota, revocation};
 use crate::resp::table::{self, Context, Run, Spec};
 use api::{Answer, FromConn, Reply};
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, ConnId, Failure, Mono, NotDone, Time};
+use state::keyspace::denials;
+use state::keyspace::spec::Group;
 use state::kv::{self, Outcome};
 use state::redis::args::is;
 use std::time::Duration;
@@ -228,6 +230,12 @@ fn answer_command(
     {
         let found = !matches!(answers.first(), Some(kv::Answer::Nil));
         *(if found { &mut server.stats.hits } else { &mut server.stats.misses }) += 1;
+    }
+    let slot = &conn.pipeline.slots[at];
+    if (slot.spec.group == Group::Scripting || matches!(slot.body, Body::Waiting(Format::Exec(_))))
+        && let Ok(Reply::Kv(Outcome::Answers(answers))) = &answer.result
+    {
+        denials::reported(answers).for_each(|it| audit::denied_in_script(conn, server, now, &it));
     }
     if matches!(answer.result, Err(Failure::NotDone(NotDone::Stopping)))
         && discovery::must_close_at_stop(&server.options, conn)

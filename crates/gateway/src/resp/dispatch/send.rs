@@ -14,8 +14,9 @@ use api::{Call, Consistency, FromConn, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, Mono, Time};
 use bytes::BytesMut;
+use state::keyspace::denials;
 use state::kv::{Batch, Op};
-use state::redis::Shape;
+use state::redis::{Shape, has_rules};
 use std::time::Duration;
 use wire::resp::Out;
 
@@ -82,6 +83,12 @@ pub fn send(
         // Behind a write: its place among the writes is a place in the log. Deleting nothing is
         // what takes it there. It would overtake a scan, though, which cannot go that way.
         batch.ops.push((conn.state.db, Op::Delete(Vec::new())));
+    }
+    if server.guard.is_ruled()
+        && let Call::Kv(batch) | Call::Once { batch, .. } = &mut call
+        && batch.ops.iter().any(|(_, op)| matches!(op, Op::Command(args) if has_rules(args)))
+    {
+        denials::ask(batch);
     }
     if let Call::Kv(batch) = &mut call
         && batch.draws()
@@ -164,10 +171,7 @@ pub fn reply_ok(conn: &mut Conn, server: &mut Server, spec: &'static Spec, text:
 /// Writes the replies at the front of the queue whose answers have arrived.
 pub fn write_answered(conn: &mut Conn, server: &mut Server) {
     conn.write_answered(server.options.output_bytes_max, |slot, output| {
-        let rest = slot.write(
-            |sections, selected, status| info::text(sections, selected, status, server),
-            output,
-        );
+        let rest = slot.write(|asked, status| info::text(asked, status, server), output);
         server.stats.count_errors(output);
         rest
     });

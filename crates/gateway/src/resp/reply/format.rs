@@ -5,7 +5,7 @@ use super::errors::{self, CommandError};
 use super::exec::Exec;
 use super::ids::IdFormat;
 use super::pubsub::ChannelFormat;
-use super::status::StatusFormat;
+use super::status::{InfoRequest, StatusFormat};
 use super::{answer, buckets, scan, snapshot, watch};
 use crate::resp::table::{Spec, WRITE};
 use api::{Call, Reply, Status};
@@ -96,7 +96,7 @@ pub fn write(
     format: Format,
     reply: Reply,
     spec: &Spec,
-    info: impl FnOnce(&[&str], Bucket, &Status) -> Vec<u8>,
+    info: impl FnOnce(&InfoRequest, &Status) -> Vec<u8>,
     out: &mut Out,
 ) {
     match (format, reply) {

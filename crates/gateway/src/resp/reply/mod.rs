@@ -13,6 +13,7 @@ pub mod ids;
 pub mod output;
 pub mod pubsub;
 pub mod recover;
+pub mod role;
 pub mod scan;
 pub mod slot;
 pub mod snapshot;

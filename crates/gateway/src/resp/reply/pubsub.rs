@@ -84,13 +84,16 @@ impl ChannelFormat {
 }
 
 fn write_steps(spec: &Spec, subscribed: Subscribed, out: &mut Out) {
-    for (name, count) in subscribed.steps {
-        out.push(3);
-        out.bulk(spec.name.as_bytes());
-        match name {
-            Some(name) => out.bulk(&name),
-            None => out.null(),
-        }
-        out.integer(count as i64);
+    subscribed.steps.iter().for_each(|(name, count)| write_step(spec, name.as_ref(), *count, out));
+}
+
+/// Confirms that a subscription has begun or ended, after which the connection has so many.
+pub fn write_step(spec: &Spec, name: Option<&Bytes>, count: usize, out: &mut Out) {
+    out.push(3);
+    out.bulk(spec.name.as_bytes());
+    match name {
+        Some(name) => out.bulk(name),
+        None => out.null(),
     }
+    out.integer(count as i64);
 }

@@ -3,12 +3,13 @@
 
 use super::format::{self, Format};
 use super::output::Output;
+use super::status::InfoRequest;
 use super::{answer, errors};
 use crate::resp::table::Spec;
 use api::{Call, Reply, Status};
 use base::{Bytes, Failure, Mono};
 use bytes::BytesMut;
-use state::kv::{Answer, Bucket, Outcome};
+use state::kv::{Answer, Outcome};
 use state::redis::Shape;
 use wire::resp::Out;
 
@@ -135,7 +136,7 @@ impl Slot {
     /// Writes the reply; of a very long list the beginning, and hands back the rest.
     pub fn write(
         self,
-        info: impl FnOnce(&[&str], Bucket, &Status) -> Vec<u8>,
+        info: impl FnOnce(&InfoRequest, &Status) -> Vec<u8>,
         output: &mut Output,
     ) -> Option<ListTail> {
         let (spec, resp3) = (self.spec, self.resp3);

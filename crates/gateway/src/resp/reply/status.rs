@@ -1,15 +1,27 @@
 //! Encodes a node's status, for INFO, WAIT, WAITAOF, MEMORY STATS and UNDERPIN.STATUS.
 
+use super::role::Role;
 use api::{NodeStatus, ShardStatus, Status};
 use base::{Index, NodeId, ReplicaId};
 use state::kv::Bucket;
 use wire::resp::Out;
 
+/// What INFO is asked for, and by whom.
+#[derive(Debug)]
+pub struct InfoRequest {
+    pub sections: Vec<&'static str>,
+    /// The bucket that the connection has selected.
+    pub selected: Bucket,
+    pub role: Role,
+    /// Whether a rule allows it. Other users get only what Sentinel clients need.
+    pub has_rule: bool,
+}
+
 /// What of a node's status a command shows.
 #[derive(Debug)]
 pub enum StatusFormat {
-    /// Sections of INFO, for a connection that has selected this bucket.
-    Info(Vec<&'static str>, Bucket),
+    /// The text of INFO.
+    Info(Box<InfoRequest>),
     /// The limits of the caches.
     Caches,
     /// Everything, as a map.
@@ -25,17 +37,15 @@ pub enum StatusFormat {
 }
 
 impl StatusFormat {
-    /// Writes the reply. `info` returns the text of the given sections of INFO.
+    /// Writes the reply. `info` returns the text of INFO.
     pub fn write(
         &self,
         status: &Status,
-        info: impl FnOnce(&[&str], Bucket, &Status) -> Vec<u8>,
+        info: impl FnOnce(&InfoRequest, &Status) -> Vec<u8>,
         out: &mut Out,
     ) {
         match self {
-            StatusFormat::Info(sections, selected) => {
-                out.verbatim(&info(sections, *selected, status))
-            }
+            StatusFormat::Info(asked) => out.verbatim(&info(asked, status)),
             StatusFormat::Caches => {
                 out.array(status.caches.len());
                 for cache in &status.caches {

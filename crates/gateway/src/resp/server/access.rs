@@ -7,6 +7,7 @@
 //! Some requests depend on slow work: a password that has not been hashed yet, or users that have
 //! just been changed. [`ready`] makes them wait.
 
+use super::sentinel_access::needs_no_rule;
 use super::shared::Server;
 use crate::book::{Done, Task};
 use crate::resp::conn::Conn;
@@ -44,9 +45,20 @@ pub fn may(conn: &Conn, server: &Server, spec: &Spec, args: &[Bytes]) -> Result<
         {
             Err(Denied::Command(spec.name))
         }
-        Some(user) => user.may(spec, args, conn.state.bucket()),
+        Some(user) => match user.may(spec, args, conn.state.bucket()) {
+            Err(_) if needs_no_rule(conn, spec, args) => Ok(()),
+            verdict => verdict,
+        },
         None => Err(Denied::Command(spec.name)), // The user has just been deleted.
     }
+}
+
+/// Whether the user's own rules allow a request, even if it needs none.
+pub fn has_rule(conn: &Conn, server: &Server, spec: &Spec, args: &[Bytes]) -> bool {
+    !server.guard.is_ruled()
+        || server
+            .user(&conn.state)
+            .is_some_and(|it| it.may(spec, args, conn.state.bucket()).is_ok())
 }
 
 /// Whether the user that a connection has logged in as is gone. That is seen only by a connection

@@ -3,7 +3,6 @@
 use super::stats::Stats;
 use crate::resp::conn::{Conn, describe};
 use base::{Bytes, Mono, Time};
-use state::users::Denied;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -12,31 +11,22 @@ const KEPT: usize = 128;
 /// The same within this time is counted, not written again.
 const SAME: Duration = Duration::from_secs(60);
 
-/// Why something was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    Auth,
-    Command,
-    Key,
-    Channel,
+/// What was refused, and why.
+#[derive(Clone, Copy)]
+pub struct Refused<'a> {
+    /// `auth`, `command`, `key` or `channel`.
+    pub reason: &'static str,
+    /// `toplevel`, `multi` or `lua`.
+    pub context: &'static str,
+    pub user: &'a [u8],
+    pub object: &'a [u8],
 }
 
-impl Reason {
-    pub fn name(self) -> &'static str {
-        match self {
-            Reason::Auth => "auth",
-            Reason::Command => "command",
-            Reason::Key => "key",
-            Reason::Channel => "channel",
-        }
-    }
-}
-
-/// One of them.
+/// An entry of the log.
 #[derive(Clone, Debug)]
 pub struct Refusal {
     pub count: u64,
-    pub reason: Reason,
+    pub reason: &'static str,
     pub context: &'static str,
     pub object: Bytes,
     pub user: Bytes,
@@ -51,30 +41,14 @@ pub struct Refusal {
 /// The latest first.
 pub type AclLog = VecDeque<Refusal>;
 
-/// Notes that a rule forbids something.
-pub fn denied(log: &mut AclLog, stats: &mut Stats, conn: &Conn, now: Time, denied: &Denied) {
-    let (reason, object) = match denied {
-        Denied::Command(name) => (Reason::Command, name.as_bytes()),
-        Denied::Key(key) => (Reason::Key, &key[..]),
-        Denied::Channel(channel) => (Reason::Channel, &channel[..]),
-        Denied::Sort(option) => (Reason::Key, option.as_bytes()),
-    };
-    let user = conn.state.user.clone();
-    refused(log, stats, conn, now, reason, &user, object);
+/// The context of a command that a client has sent itself.
+pub fn context(conn: &Conn) -> &'static str {
+    if conn.multi.is_some() { "multi" } else { "toplevel" }
 }
 
 /// Notes that something was refused.
-pub fn refused(
-    log: &mut AclLog,
-    stats: &mut Stats,
-    conn: &Conn,
-    now: Time,
-    reason: Reason,
-    user: &[u8],
-    object: impl AsRef<[u8]>,
-) {
-    let object = object.as_ref();
-    let context = if conn.multi.is_some() { "multi" } else { "toplevel" };
+pub fn note(log: &mut AclLog, stats: &mut Stats, conn: &Conn, now: Time, refused: Refused) {
+    let Refused { reason, context, user, object } = refused;
     let same = |known: &Refusal| {
         known.reason == reason
             && known.context == context

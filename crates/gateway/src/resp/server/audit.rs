@@ -1,14 +1,17 @@
 //! Writes Redis commands to the [audit log](crate::audit). A transaction's commands are logged when
-//! they are queued. The commands that a script calls are not logged separately.
+//! they are queued. Of the commands that a script calls, only the refused ones are logged.
 
 use super::access;
+use super::acl_log::Refused;
+use super::sentinel_access::needs_no_rule;
 use super::shared::Server;
 use crate::audit::{Entry, NAMES_MAX};
 use crate::resp::conn::Conn;
 use crate::resp::table::{self, Spec, WRITE};
 use base::{Bytes, Time};
+use state::keyspace::denials::Denial;
 use state::keyspace::spec::NO_AUTH;
-use state::users::Category;
+use state::users::{Category, database_name};
 
 /// Notes a request and the one inside of it, if they are to be noted.
 pub fn record(conn: &Conn, server: &Server, now: Time, args: &[Bytes]) {
@@ -31,11 +34,25 @@ pub fn command(conn: &Conn, server: &Server, now: Time, spec: &Spec, args: &[Byt
     if !allowed
         || spec.has(WRITE) && !is_skipped
         || Category::of(spec.name).contains(&Category::Dangerous)
+            && !needs_no_rule(conn, spec, args)
     {
         let about = about(spec, args);
         Entry { about, ..entry(conn, now, spec.name, allowed) }.note(&server.options.policy);
     }
     allowed
+}
+
+/// Records a command that a script was not allowed to call, here and in ACL LOG.
+pub fn denied_in_script(conn: &Conn, server: &mut Server, now: Time, denial: &Denial) {
+    let Denial { command, bucket, reason, object } = denial;
+    let words = Vec::from_iter(command.split(|it| *it == b'|').map(Bytes::copy_from_slice));
+    let Ok(spec) = table::find(&words) else { return };
+    let reason = ["key", "channel"].into_iter().find(|it| it == reason);
+    let about = Vec::from_iter(reason.map(|_| &object[..]));
+    let bucket = database_name(*bucket).or(Some(conn.state.bucket()));
+    Entry { about, bucket, ..entry(conn, now, spec.name, false) }.note(&server.options.policy);
+    let (reason, user) = (reason.unwrap_or("command"), &conn.state.user);
+    server.note_refusal(conn, now, Refused { reason, context: "lua", user, object });
 }
 
 /// Records an attempt to log in as this user.

@@ -3,18 +3,19 @@
 //! Any node serves any key, so any live node is a correct answer. The choice is a rendezvous hash of
 //! the client's IP address. That spreads the clients, and every node gives one client the same answer
 //! until its node fails, which matters because clients drop their connections when the answer changes.
+//!
+//! A client that has been given the other nodes as replicas expects them to say so. But one that knows a
+//! single address does not write to a replica. So a node is a replica only to clients of the first kind,
+//! which it knows by their IP address and their library. A user without a rule for SENTINEL changes
+//! only what its own clients see, so it cannot stop the writes of another user at the same address.
 
 use super::shared::Server;
 use crate::resp::conn::Conn;
 use crate::resp::options::Options;
-use crate::resp::surroundings::Member;
-use api::channel::{Kind, Message, Told};
+use crate::resp::reply::role::Role;
+use crate::resp::surroundings::{Addresses, Member};
 use base::checksum::hash64;
-use base::{Bytes, ConnId, Time};
 use std::net::SocketAddr;
-
-/// The channel on which a Sentinel announces a new master.
-const SWITCH_MASTER: Bytes = Bytes::from_static(b"+switch-master");
 
 /// A node at the address that one client can use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,9 +36,9 @@ impl Endpoint<'_> {
 /// The nodes as they were last known.
 #[derive(Debug, Default)]
 pub struct Directory {
-    members: Vec<Member>,
-    /// What the subscribers of `+switch-master` know.
-    announced: Vec<Member>,
+    pub(super) members: Vec<Member>,
+    /// What the subscribers of Sentinel's events know.
+    pub(super) announced: Vec<Member>,
 }
 
 impl Directory {
@@ -53,48 +54,59 @@ impl Directory {
     }
 
     /// The nodes in the order in which this client should use them. Those that are down come last.
-    pub fn ranked(&self, options: &Options, conn: &Conn, name: &[u8]) -> Vec<Endpoint<'_>> {
-        rank(&self.members, options, conn, name)
+    pub fn ranked(&self, options: &Options, conn: &Conn) -> Vec<Endpoint<'_>> {
+        rank(&self.members, options, conn)
     }
-}
 
-/// Whether a client came through the listener with TLS.
-pub fn has_tls(options: &Options, conn: &Conn) -> bool {
-    options.tls_address.zip(conn.local.parse::<SocketAddr>().ok()).is_some_and(|(tls, local)| {
-        tls.port() == local.port() && (tls.ip().is_unspecified() || tls.ip() == local.ip())
-    })
-}
-
-/// Tells each subscriber of `+switch-master` if its master has changed.
-pub fn announce_switches(server: &mut Server, now: Time) {
-    let conns = server.conns.by_id.values().filter_map(|conn| conn.as_deref());
-    let listens = |conn: &&Conn| {
-        conn.subscriber.is_subscribed()
-            && conn.ongoing.subscriptions.contains(&(Kind::Channel, SWITCH_MASTER))
-    };
-    let subscribers: Vec<ConnId> = conns.filter(listens).map(|conn| conn.id).collect();
-    if subscribers.is_empty() {
-        return server.directory.announced.clear();
-    }
-    if !server.directory.refresh(&server.options) {
-        return;
-    }
-    let Directory { members, announced } = &mut server.directory;
-    if members == announced || !members.iter().any(|member| member.takes_clients) {
-        return;
-    }
-    let before = std::mem::replace(announced, members.clone());
-    for id in subscribers {
-        server.with(id, |server, conn| {
-            for name in &server.options.discovery.sentinel_masters {
-                let [old, new] = [&before, &server.directory.members]
-                    .map(|it| rank(it, &server.options, conn, name.as_bytes()).first().copied());
-                if let Some((old, new)) = old.zip(new).filter(|(old, new)| old.id != new.id) {
-                    conn.push_message(now, 0, &switch_message(name, old, new));
-                }
-            }
+    /// The live nodes, at the kind of port at which this client has found a Sentinel.
+    pub fn sentinels(&self, options: &Options, conn: &Conn) -> Vec<Endpoint<'_>> {
+        let has_tls = has_tls(options, conn);
+        let sentinels = self.members.iter().filter_map(|it| {
+            endpoint(it, if conn.is_of_sentinel { &it.sentinel } else { &it.resp }, has_tls)
         });
+        sentinels.filter(|it| it.is_up).collect()
     }
+}
+
+/// What this node is to a client.
+pub fn role(server: &Server, conn: &Conn) -> Role {
+    if !has_role(&server.options, conn) {
+        return Role::Master;
+    }
+    let nodes = server.directory.ranked(&server.options, conn);
+    let master = nodes.first().filter(|master| master.is_up);
+    let address = master.map(|it| (it.host.to_owned(), it.port));
+    match address {
+        _ if conn.is_of_sentinel => Role::Sentinel { master: address, nodes: nodes.len() },
+        Some((host, port)) if nodes[0].id != server.options.node.0 => Role::Replica { host, port },
+        _ => Role::Master,
+    }
+}
+
+/// Whether that depends on the other nodes.
+pub fn has_role(options: &Options, conn: &Conn) -> bool {
+    conn.is_of_sentinel || options.discovery.shows_replicas_to_all || knows_replicas(options, conn)
+}
+
+/// Whether a client has lately asked any node for the replicas.
+pub fn knows_replicas(options: &Options, conn: &Conn) -> bool {
+    let ids = [false, true].map(|is_for_all_users| client_id(conn, is_for_all_users));
+    options.surroundings.as_ref().is_some_and(|it| ids.iter().any(|id| it.is_replica_client(*id)))
+}
+
+/// Notes that a client asks for the replicas. Returns false until the other nodes know that.
+pub fn asks_for_replicas(options: &Options, conn: &Conn, has_rule: bool) -> bool {
+    options.surroundings.as_ref().is_none_or(|it| it.add_replica_client(client_id(conn, has_rule)))
+}
+
+/// Whether a client came through a listener with TLS.
+pub fn has_tls(options: &Options, conn: &Conn) -> bool {
+    came_through(conn, [options.tls_address, options.tls_sentinel_address])
+}
+
+/// Whether a client came through a listener that is only a Sentinel.
+pub fn is_of_sentinel(options: &Options, conn: &Conn) -> bool {
+    came_through(conn, [options.sentinel_address, options.tls_sentinel_address])
 }
 
 /// Whether a stopping node should close this connection instead of answering `TRYAGAIN`. Sentinel
@@ -104,25 +116,36 @@ pub fn must_close_at_stop(options: &Options, conn: &Conn) -> bool {
     has_socket && options.surroundings.as_ref().is_some_and(|it| it.has_discovering_clients())
 }
 
-fn rank<'a>(
-    members: &'a [Member],
-    options: &Options,
-    conn: &Conn,
-    name: &[u8],
-) -> Vec<Endpoint<'a>> {
-    let has_tls = has_tls(options, conn);
-    let endpoint = |member: &'a Member| {
-        let (host, port) = if has_tls { member.tls.as_ref() } else { member.plain.as_ref() }?;
-        Some(Endpoint { id: member.id, host, port: *port, is_up: member.takes_clients })
-    };
-    let ip = conn.address.rsplit_once(':').map_or(&conn.address[..], |(ip, _)| ip);
-    let client = hash64(name, hash64(ip.as_bytes(), 0));
-    let mut endpoints: Vec<Endpoint> = members.iter().filter_map(endpoint).collect();
+pub(super) fn rank<'a>(members: &'a [Member], options: &Options, conn: &Conn) -> Vec<Endpoint<'a>> {
+    // Do not change this hash: during an upgrade, the Sentinels of two releases must name one master.
+    let name = options.discovery.sentinel_masters.iter().min().map_or("", String::as_str);
+    let (has_tls, client) = (has_tls(options, conn), hash64(name.as_bytes(), ip_hash(conn)));
+    let mut endpoints =
+        Vec::from_iter(members.iter().filter_map(|it| endpoint(it, &it.resp, has_tls)));
     endpoints.sort_by_key(|it| (!it.is_up, hash64(&it.id.to_le_bytes(), client)));
     endpoints
 }
 
-fn switch_message(name: &str, old: Endpoint, new: Endpoint) -> Told {
-    let text = format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port).into();
-    Told { pattern: None, message: Message { sharded: false, channel: SWITCH_MASTER, text } }
+fn endpoint<'a>(member: &Member, at: &'a Addresses, has_tls: bool) -> Option<Endpoint<'a>> {
+    let (host, port) = if has_tls { &at.tls } else { &at.plain }.as_ref()?;
+    Some(Endpoint { id: member.id, host, port: *port, is_up: member.takes_clients })
+}
+
+fn came_through(conn: &Conn, listeners: [Option<SocketAddr>; 2]) -> bool {
+    listeners.into_iter().flatten().any(|bound| {
+        conn.local.parse::<SocketAddr>().is_ok_and(|local| {
+            bound.port() == local.port()
+                && (bound.ip().is_unspecified() || bound.ip() == local.ip())
+        })
+    })
+}
+
+fn ip_hash(conn: &Conn) -> u64 {
+    let ip = conn.address.rsplit_once(':').map_or(&conn.address[..], |(ip, _)| ip);
+    hash64(ip.as_bytes(), 0)
+}
+
+fn client_id(conn: &Conn, is_for_all_users: bool) -> u64 {
+    let id = hash64(&conn.state.lib_name, ip_hash(conn));
+    if is_for_all_users { id } else { hash64(&conn.state.user, id) }
 }

@@ -1,6 +1,6 @@
 //! Logins: the user that a new connection starts as, and the record of each attempt.
 
-use super::acl_log::{self, Reason};
+use super::acl_log::{self, Refused};
 use super::audit;
 use super::shared::Server;
 use crate::guard::is_locked;
@@ -52,14 +52,11 @@ pub fn set_initial_user(conn: &mut Conn, server: &Server) {
 /// Records an attempt in the audit log, and a failed one in ACL LOG too.
 pub fn record(conn: &Conn, server: &mut Server, now: Time, name: &[u8], right: bool) {
     if !right {
-        acl_log::refused(
-            &mut server.acl_log,
-            &mut server.stats,
+        let context = acl_log::context(conn);
+        server.note_refusal(
             conn,
             now,
-            Reason::Auth,
-            name,
-            "AUTH",
+            Refused { reason: "auth", context, user: name, object: b"AUTH" },
         );
     }
     audit::login(conn, server, now, name, right);

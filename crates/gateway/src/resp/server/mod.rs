@@ -14,6 +14,8 @@ pub mod monitor;
 pub mod pause;
 pub mod quota;
 pub mod revocation;
+pub mod sentinel_access;
+pub mod sentinel_events;
 pub mod shared;
 pub mod slowlog;
 pub mod stats;

@@ -12,12 +12,13 @@ use crate::guard::{Guard, is_locked};
 use crate::resp::conn::Conn;
 use crate::resp::conn::settings::State;
 use crate::resp::options::Options;
-use crate::resp::surroundings::{KeyCount, ProcessUsage};
+use crate::resp::surroundings::{CachePart, KeyCount, ProcessUsage};
 use crate::sampler::Sampler;
 use base::{ConnId, Mono, Random, Time};
 use state::users::{DEFAULT, Denied, User};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Connections whose user has changed since they were last reviewed, each with the user as it was.
 pub type Unreviewed = BTreeMap<ConnId, Arc<User>>;
@@ -46,6 +47,8 @@ pub struct Server {
     pub directory: Directory,
     /// The last count of the keys, for INFO.
     pub key_counts: Vec<KeyCount>,
+    /// The other nodes' parts of the caches, for INFO.
+    pub other_cache_parts: Vec<CachePart>,
     /// The other nodes' lines for the `CLIENT LIST` that is about to run.
     pub other_clients: String,
     /// See [`api::Gateway::take_joined`].
@@ -73,6 +76,7 @@ impl Server {
             acl_log: AclLog::default(),
             directory: Directory::default(),
             key_counts: Vec::new(),
+            other_cache_parts: Vec::new(),
             other_clients: String::new(),
             joined: 0,
         }
@@ -167,9 +171,15 @@ impl Server {
     }
 
     /// Takes over the host's count of the keys. Returns false if a new one will be there in a moment.
-    pub fn refresh_key_counts(&mut self) -> bool {
+    pub fn refresh_key_counts(&mut self, waited: Duration) -> bool {
         let Some(surroundings) = &self.options.surroundings else { return true };
-        surroundings.key_counts().map(|counts| self.key_counts = counts).is_some()
+        surroundings.key_counts(waited).map(|counts| self.key_counts = counts).is_some()
+    }
+
+    /// The same for the other nodes' parts of the caches.
+    pub fn refresh_cache_parts(&mut self) -> bool {
+        let Some(surroundings) = &self.options.surroundings else { return true };
+        surroundings.other_cache_parts().map(|parts| self.other_cache_parts = parts).is_some()
     }
 
     /// The same for the clients of the other nodes.
@@ -185,6 +195,13 @@ impl Server {
 
     /// Records in ACL LOG that a rule has denied a request.
     pub fn denied(&mut self, conn: &Conn, now: Time, denied: &Denied) {
-        acl_log::denied(&mut self.acl_log, &mut self.stats, conn, now, denied);
+        let (reason, object) = denied.reason_and_object();
+        let (context, user) = (acl_log::context(conn), &conn.state.user);
+        self.note_refusal(conn, now, acl_log::Refused { reason, context, user, object });
+    }
+
+    /// Records any refusal in ACL LOG.
+    pub fn note_refusal(&mut self, conn: &Conn, now: Time, refused: acl_log::Refused) {
+        acl_log::note(&mut self.acl_log, &mut self.stats, conn, now, refused);
     }
 }

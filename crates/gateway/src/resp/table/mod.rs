@@ -179,7 +179,7 @@ pub fn find(args: &[Bytes]) -> Result<&'static Spec, CommandError> {
 
 /// `ERR unknown command 'x', with args beginning with: 'a' 'b' `, and not more than 128 bytes of
 /// either.
-fn unknown(args: &[Bytes]) -> CommandError {
+pub fn unknown(args: &[Bytes]) -> CommandError {
     let name = args.first().map(|name| quotable(name, 128)).unwrap_or_default();
     let mut shown: Vec<u8> = Vec::new();
     for arg in args.iter().skip(1) {

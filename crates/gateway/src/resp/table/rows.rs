@@ -138,7 +138,7 @@ pub const ROWS: &[Spec] = &[
     row(Server, "module|load", -3, OPERATES, NO_KEYS, "4.0.0", Local(L::NoModules), "Refused: modules are not supported."),
     row(Server, "monitor", 1, OPERATES | ANYTIME, NO_KEYS, "1.0.0", Flow(F::Monitor), "Shows every request of this node's clients."),
     row(Server, "replicaof", 3, OPERATES | STALE, NO_KEYS, "5.0.0", Local(L::Replicaof), "Accepted if it is NO ONE."),
-    row(Server, "role", 1, QUIET | FAST, NO_KEYS, "2.8.12", Local(L::Role), "Returns master: every node accepts writes."),
+    row(Server, "role", 1, QUIET | FAST, NO_KEYS, "2.8.12", Local(L::Role), "Returns the role of the node, which accepts writes in any role."),
     row(Server, "save", 1, OPERATES, NO_KEYS, "1.0.0", Local(L::Accept), "Accepted; every acknowledged write is already on disk."),
     row(Server, "sentinel", -2, QUIET, NO_KEYS, "2.8.4", Local(L::Sentinel), "Names a live node as the master, and the others as its replicas."),
     row(Server, "shutdown", -1, OPERATES | ANYTIME, NO_KEYS, "1.0.0", Local(L::Shutdown), "Refused: stop a node with a signal."),
