@@ -28,7 +28,7 @@ with Browser() as browser:
     assert sys.argv[2] not in browser.js("return JSON.stringify({ ...sessionStorage })")
     run(browser, "MSET app:1 hers other:1 hidden", "OK")
     visit(browser, "users")
-    fill(browser, {"Name": "zoë", "New password": "a:€", "Rules": "~app:* +@read -underpin.status" + KEYS["enter"]})
+    fill(browser, {"Name": "zoë", "Password": "a:€", "Rules": "~app:* +@read -underpin.status" + KEYS["enter"]})
     browser.sees("zoë", "main table")
     browser.button("Log out default", "//header").click()
 

@@ -1,4 +1,4 @@
-"""The lists and the search on a new cluster with 10,000 topics, tables and objects.
+"""The lists and the search on a new cluster with 10,000 topics, tables, objects and keys.
 
     long_lists.py http://127.0.0.1:7480
 
@@ -40,6 +40,7 @@ def create_tables(names):
 def fill():
     redis("ACL", "SETUSER", "default", "accesskey:{}:{}".format(*shop.KEY))
     shop.mysql(None).execute("CREATE DATABASE shop")
+    redis("MSET", *(word for name in NAMES for word in (name, "x")))
     client = shop.s3()
     client.create_bucket(Bucket="media")
 
@@ -121,6 +122,11 @@ def objects(browser):
     opens(browser, "files?bucket=media&part=versions", "item_00199", **page | {"requests": 2})
 
 
+def keys(browser):
+    opens(browser, "keys", "100 keys", requests=4, kib=64, rows=100)
+    presses(browser, "More", "200 keys", requests=2, kib=64, rows=200)
+
+
 def search(browser):
     """It fetches the list of topics, and at most 1,000 names of tables."""
     limits = {"requests": 9, "kib": COUNT / 8 + 32}
@@ -146,6 +152,6 @@ if __name__ == "__main__":
     with Browser() as chromium:
         resize(chromium, 1366, 768)
         chromium.go(f"{BASE}/#/search")
-        for step in [topics, tables, objects, search, shards]:
+        for step in [topics, tables, objects, keys, search, shards]:
             step(chromium)
             clean(chromium)

@@ -57,3 +57,19 @@ def visit(browser, part):
     browser.go(f"{BASE}/#/{part}")
     browser.find(f"#sidebar a[aria-current][href='#/{part.split('?')[0]}']")
     browser.until("all answers", lambda: "Loading…" not in browser.js("return document.body.innerText"))
+
+
+def reload(browser):
+    browser.ask("POST", "/refresh", {})
+
+
+def log_in(browser, user, password):
+    """Logs in on a page that lets `default` in without a password."""
+    browser.button("Log in", "//header").click()
+    fill(browser, {"User": user, "Password": password})
+    browser.button("Log in").click()
+    browser.sees(f"Log out {user}", "header")
+
+
+def choose(browser, text):
+    browser.find(f'//main//option[.="{text}"]', "xpath").click()

@@ -122,7 +122,7 @@ def await_problem(cluster, *texts):
 def await_no_problem(cluster):
     def is_green():
         said = status(cluster)
-        return "SERVICE" in said and "Problem" not in said and "FAILS ON" not in said
+        return said.startswith("All is well") and "\nsql " in said
 
     until("a status without problems", is_green, pause=0.5)
 

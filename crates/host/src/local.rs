@@ -211,6 +211,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             || proxies.tls("http").exist(),
         metrics_need_login,
         certificates: Some(Arc::new(tls::CertificateFiles(setup.certificates))),
+        permissions: Some(Arc::new(users::permissions::Permissions(Arc::clone(&book)))),
+        ports: (plain.get("http").map(|at| at.port()), https.map(|at| at.port())),
         ..web::Options::default()
     };
     let ports = plain.iter().map(|(name, at)| (*name, at.port()));

@@ -24,7 +24,7 @@ mod stop;
 pub mod tasks;
 
 pub use node::{Client, Resources, Usage};
-pub use request::{Interrupt, Request, Running, Scoped};
+pub use request::{Interrupt, Line, Request, Running, Scoped};
 pub use stop::StopGuard;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

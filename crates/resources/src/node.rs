@@ -83,13 +83,20 @@ impl Resources {
 
     /// The running requests, the oldest first.
     pub fn running(&self) -> Vec<Running> {
-        self.listed().values().map(|request| request.describe()).collect()
+        let (mut listed, mut lines) = (self.listed(), Vec::new());
+        // An inner request is younger than the one that shows it.
+        while let Some((id, request)) = listed.pop_first() {
+            let shown = request.inner().unwrap_or(request);
+            listed.remove(&shown.id);
+            lines.push(Running { id, ..shown.describe() });
+        }
+        lines
     }
 
     /// Ends a running request, and returns it. With a `user`, it must be that user's.
     pub fn kill(&self, id: u64, user: Option<&[u8]>) -> Option<Running> {
         let request = self.listed().remove(&id)?;
-        let running = request.describe();
+        let running = Running { id, ..request.inner().as_ref().unwrap_or(&request).describe() };
         if user.is_some_and(|user| running.user.as_deref() != Some(user)) {
             return None;
         }

@@ -47,6 +47,8 @@ pub(crate) struct State {
     pub account: Option<Arc<State>>,
     /// For such an account, the newest request of its session.
     pub newest: Mutex<Weak<State>>,
+    /// The account of the session that does its work. See [`Line::show_session`].
+    session: OnceLock<Weak<State>>,
     /// The sum of its charges. For an account, that includes those of the session's requests.
     pub charged_bytes: AtomicUsize,
     /// The name of the user, once the client has logged in.
@@ -87,6 +89,10 @@ pub struct Running {
     pub memory_bytes: usize,
 }
 
+/// A request's place in that list, for a task that the request has spawned.
+#[derive(Debug)]
+pub struct Line(Weak<State>);
+
 /// A future that runs as a part of a request.
 pub struct Scoped<F> {
     request: Request,
@@ -100,6 +106,7 @@ impl Request {
             id,
             account: account.cloned(),
             newest: Mutex::default(),
+            session: OnceLock::new(),
             client,
             pace: Pace::default(),
             charged_bytes: AtomicUsize::new(0),
@@ -220,7 +227,30 @@ impl Request {
     }
 }
 
+impl Line {
+    /// That of the request that this thread is running, if there is one.
+    pub fn current() -> Line {
+        Line(current().as_ref().map(Arc::downgrade).unwrap_or_default())
+    }
+
+    /// Lets the line show what the session of `account` is running, which then has no line of its
+    /// own. The line keeps its number, so killing it still ends the outer request.
+    pub fn show_session(&self, account: &Request) {
+        if let Some(state) = self.0.upgrade() {
+            state.session.get_or_init(|| Arc::downgrade(account.state()));
+        }
+    }
+}
+
 impl State {
+    /// The running request of the session that this one shows.
+    pub fn inner(&self) -> Option<Arc<State>> {
+        let account = self.session.get()?.upgrade()?;
+        let newest = locked(&account.newest).upgrade()?;
+        let is_listed = !newest.has_ended.load(Relaxed) && locked(&newest.text).is_some();
+        is_listed.then_some(newest)
+    }
+
     /// Whom the ledger knows as the owner of this request's charges.
     pub fn payer(self: &Arc<State>) -> &Arc<State> {
         self.account.as_ref().unwrap_or(self)

@@ -122,7 +122,7 @@ Exit codes:
 
 /// Reads the command line and carries it out.
 pub fn main() -> ExitCode {
-    let grammar = grammar();
+    let grammar = crate::help::grouped(grammar());
     let words = in_order(std::env::args_os().collect(), &grammar);
     let matches = grammar.try_get_matches_from(words);
     let done = match matches.and_then(|matches| dispatch(&matches)) {

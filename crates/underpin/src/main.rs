@@ -6,14 +6,13 @@
 //!
 //! | topic | files |
 //! | --- | --- |
-//! | the list of commands | `cli.rs` |
+//! | the list of commands | `cli.rs`, and `help.rs` for their groups |
 //! | the table of settings | `config/settings.rs` |
 //! | the files of a new cluster | `init/` |
 //! | several nodes in one process | `server/group.rs`, `server/zones.rs` |
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
 //! | sending traces to a collector | `traces/export.rs` |
 
-mod availability;
 mod bench;
 mod bucket;
 mod certificates;
@@ -25,6 +24,7 @@ mod dev;
 mod format;
 mod grammar;
 mod health;
+mod help;
 mod id;
 mod import;
 mod init;

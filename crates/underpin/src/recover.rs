@@ -124,7 +124,7 @@ fn look(client: &mut Client) -> Result<(Vec<Stranded>, BTreeSet<i64>), Failed> {
         if since.elapsed() > ANSWERS {
             let what = format!("n{missing} is running, but does not list its replicas");
             return Err(Failed::new(Exit::Unavailable, what)
-                .help("check with `underpin status` that it runs this version"));
+                .help("check with `underpin status --details` that it runs this version"));
         }
         std::thread::sleep(PAUSE);
     }

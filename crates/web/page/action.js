@@ -68,13 +68,13 @@ const preview = (plan) => () => {
   }
 };
 
-/** Carries a plan out. */
+/** Carries a plan out. `confirm` is a question, or a function that resolves to one. */
 async function carryOut(plan, { confirm, then }) {
   let cli = "";
   try {
     const made = plan();
     cli = made.cli;
-    if (confirm && !(await agreed(confirm, cli))) return;
+    if (confirm && !(await agreed(typeof confirm === "function" ? await confirm() : confirm, cli))) return;
     const answer = await made.run();
     await then?.(answer);
     show(cli, "done");
@@ -92,17 +92,21 @@ async function press(node, plan, options) {
 }
 
 /** Asks before something is gone. */
-function agreed(question, cli) {
+export function agreed(question, cli) {
   const dialog = h("dialog", {},
     h("form", { method: "dialog" }, h("div", {},
       h("p", {}, question), h("pre", {}, cli),
       h("div", { class: "row" },
         h("button", { value: "yes", class: "danger" }, "Yes"),
         h("button", { value: "no", autofocus: true }, "No")))));
+  const focused = document.activeElement;
   document.body.append(dialog);
   dialog.showModal();
   return new Promise((answer) => dialog.addEventListener("close", () => {
     dialog.remove();
+    // Chromium gives a field its focus back, but not its caret.
+    focused.blur();
+    focused.focus({ preventScroll: true });
     answer(dialog.returnValue === "yes");
   }));
 }
@@ -117,14 +121,19 @@ export function button(name, plan, options = {}) {
   return node;
 }
 
-/** A form for a plan: fields, and a button that does it. */
-export function form(name, fields, plan, options = {}) {
+/** A form for a plan: fields, and a button that does it. Its edits outlast a `redraw` until they are saved. */
+export function form(name, fields, plan, { then, ...options } = {}) {
   const submit = h("button", { class: "main" }, name);
-  const node = h("form", { oninput: preview(plan) }, fields, submit);
+  const node = h("form", { oninput: preview(plan), "data-name": name }, fields, submit);
+  node.addEventListener("input", () => node.setAttribute("data-edited", ""));
+  const saved = (answer) => {
+    node.removeAttribute("data-edited");
+    return then?.(answer);
+  };
   submit.addEventListener("focus", preview(plan));
   node.addEventListener("submit", (event) => {
     event.preventDefault();
-    press(submit, plan, options);
+    press(submit, plan, { ...options, then: saved });
   });
   return node;
 }

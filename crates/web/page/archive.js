@@ -25,7 +25,7 @@ export default function archive() {
       archives.map(section),
       note("An idle cluster gets only one point an hour, so an old point can still be up to date."),
     ];
-  });
+  }, { isLive: true });
   return h("div", {}, heading("Archive", lookAgain(list.again)), list);
 }
 

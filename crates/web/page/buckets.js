@@ -2,8 +2,10 @@
 
 import { button, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
-import { field, h, label, line, paged } from "./dom.js";
+import { field, h, label, line } from "./dom.js";
+import { mayUse } from "./permissions.js";
 import { lookAgain, view } from "./view.js";
+import { paged } from "./widgets.js";
 
 const DATABASES = 16;
 
@@ -30,10 +32,11 @@ export function chooser(now) {
   const numbers = new Set([...Array.from({ length: DATABASES }, (_, it) => `${it}`), now]);
   const node = h("select", {}, [...numbers].map((value) => h("option", { value, selected: value === now }, value)));
   const add = ({ name, number }) => {
-    if (`${number}` === now) node.options[DATABASES].textContent = line(name);
+    const known = [...node.options].find((it) => it.value === `${number}`);
+    if (known) known.textContent = line(name);
     else node.append(h("option", { value: number }, line(name)));
   };
-  api.knownBuckets().then((all) => all.forEach(add));
+  if (mayUse("buckets")) api.knownBuckets().then((all) => all.forEach(add));
   return node;
 }
 

@@ -15,7 +15,7 @@ export function h(tag, given = {}, ...children) {
 /** A table of cells; a cell is a text, an element, or { data } for what is stored. */
 export function table(heads, rows) {
   const cell = (content, at) => {
-    const [kind, inside] = content?.data !== undefined ? ["data", shown(content.data)]
+    const [kind, inside] = content?.data !== undefined ? [/\n$/.test(content.data) ? "data ends-line" : "data", shown(content.data)]
       : typeof content === "number" ? ["number", content.toLocaleString("en")] : [null, content ?? "–"];
     return h("td", { class: kind, "data-head": heads[at] }, inside);
   };
@@ -24,43 +24,31 @@ export function table(heads, rows) {
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map(cell))))));
 }
 
-/** Rows of a long table that are shown at a time. */
-const ROWS = 100;
-
-/** A table that may be long, a page at a time. */
-export function paged(heads, rows) {
-  if (rows.length <= ROWS) return table(heads, rows);
-  const [body, said] = [h("div"), h("span", { class: "faint", role: "status" })];
-  let from = 0;
-  const turn = (by) => {
-    if (from + by >= 0 && from + by < rows.length) from += by;
-    body.replaceChildren(table(heads, rows.slice(from, from + ROWS)));
-    said.textContent = `${from + 1} to ${Math.min(from + ROWS, rows.length)} of ${rows.length}`;
-  };
-  turn(0);
-  const button = (name, by) => h("button", { type: "button", onclick: () => turn(by) }, name);
-  return h("div", {}, h("div", { class: "row" }, button("Previous page", -ROWS), button("Next page", ROWS), said), body);
-}
-
 /** A field with its name. What belongs to the field besides stands below it. */
 export function label(text, field, kind = "") {
   const [own, ...rest] = [field].flat();
   return h("div", { class: `field ${kind}` }, h("label", {}, text, own), rest);
 }
 
-// What would not be seen, or would turn the text around it about.
-const HIDDEN = /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
+// What would not be seen, or would turn the text around it about. Tabs and line ends show as what they are.
+const HIDDEN = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]|\r(?!\n)/g;
+/** Emoji and scripts such as Persian are spelled with joiners. After ASCII, one only hides a difference. */
+const JOINABLE = /[^\p{ASCII}\p{Cf}\s]$/u;
+const RIGHT_TO_LEFT = /[\p{Script=Arabic}\p{Script=Hebrew}]/u;
 
 /** Stored bytes, as people read them: text, and \x.. for what is none. */
 export function shown(word) {
   if (word == null) return "(nil)";
   if (word.base64 !== undefined) return escaped(bytesOf(word));
   if (word.error !== undefined) return word.error;
-  return String(word).replace(HIDDEN, (it) => `\\u{${it.codePointAt(0).toString(16)}}`);
+  const text = String(word);
+  const marks = RIGHT_TO_LEFT.test(text) ? "\u061c\u200e\u200f" : "";
+  const isSpelling = (it, at) => marks.includes(it) || ("\u200c\u200d".includes(it) && JOINABLE.test(text.slice(Math.max(0, at - 2), at)));
+  return text.replace(HIDDEN, (it, at) => (isSpelling(it, at) ? it : `\\u{${it.codePointAt(0).toString(16)}}`));
 }
 
-/** The same on one line. */
-export const line = (word) => shown(word).replaceAll("\n", "\\n");
+/** The same on one line, for a name. */
+export const line = (word) => shown(word).replace(/[\n\r\t]/g, (it) => escaped(bytesOf(it)));
 
 export function bytesOf(word) {
   if (word?.base64 === undefined) return new TextEncoder().encode(String(word));
@@ -102,18 +90,36 @@ function unescaped(text) {
   return wordOf(Uint8Array.from(out));
 }
 
-/** A field for bytes. Those that a text field would change are written with escapes. */
+/**
+ * A field for bytes. Those that a text field would change are written with escapes, but Windows' line ends
+ * are put back. Unless it is `large`, Enter submits its form, and it grows to show each line that it has.
+ */
 export function field(word = "", { large = false, required = false } = {}) {
-  const needs = word?.base64 !== undefined || /[\r\0]/.test(word);
-  const text = h("textarea", { rows: large ? 6 : 1, class: large ? "large" : "", required, spellcheck: "false" });
+  const isWindows = typeof word === "string" && word.includes("\r\n") && !/\r(?!\n)|(?<!\r)\n/.test(word);
+  const needs = word?.base64 !== undefined || (isWindows ? /\0/ : /[\r\0]/).test(word);
+  const text = h("textarea", { rows: 6, class: large ? "large" : "", required, spellcheck: "false" });
   text.value = needs ? escaped(bytesOf(word)) : word;
+  if (!large) fitLines(text);
   const escapes = h("input", { type: "checkbox" });
   escapes.checked = needs;
   return {
     nodes: [text, h("label", { class: "check", title: "\\n, \\r, \\t, \\\\ and \\xff mean bytes" }, escapes, "escapes")],
     text,
     get word() {
-      return escapes.checked ? unescaped(text.value) : text.value;
+      const typed = isWindows ? text.value.replaceAll("\n", "\r\n") : text.value;
+      return escapes.checked ? unescaped(typed) : typed;
     },
   };
+}
+
+function fitLines(text) {
+  const fit = () => (text.rows = Math.min(text.value.split("\n").length, 6));
+  fit();
+  text.title = "Shift+Enter begins a new line";
+  text.addEventListener("input", fit);
+  text.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+    event.preventDefault();
+    text.form.requestSubmit();
+  });
 }

@@ -3,6 +3,7 @@
 import { button, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { h, label, line, shown, table } from "./dom.js";
+import { trouble } from "./view.js";
 
 const WORDS = {
   "Snowflake IDs": ["SNOWFLAKE"],
@@ -29,7 +30,7 @@ export default function ids() {
       if (fresh) rows.unshift(["default", "Snowflake; not used yet", next("default")]);
       list.replaceChildren(table(["namespace", "what", ""], rows));
     } catch (error) {
-      list.replaceChildren(h("p", { class: "bad" }, error.message));
+      list.replaceChildren(trouble(error));
     }
   };
   load();

@@ -4,6 +4,9 @@ import { checked, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { chooser } from "./buckets.js";
 import { field, h, label, line } from "./dom.js";
+import { size } from "./format.js";
+import { firstPattern } from "./permissions.js";
+import { keep, kept } from "./place.js";
 import { kindsOf, value } from "./value.js";
 
 /** Keys that are shown before somebody asks for more. */
@@ -18,7 +21,7 @@ const link = (at, changed) => {
 };
 
 export default function keys(at) {
-  const db = at.get("db") ?? "0";
+  const db = at.get("db") ?? /^[\w-]+$/.exec(firstPattern("B") ?? "")?.[0] ?? "0";
   const chosen = at.get("key") === null ? null : JSON.parse(at.get("key"));
   const here = (changed) => link(at, changed);
   const right = h("section", { "aria-label": "Key" });
@@ -36,10 +39,12 @@ let last = { name: null };
 let focused = -1;
 
 function finder(at, db, chosen, here) {
-  const [match, kind] = [at.get("match") ?? "", at.get("type") ?? ""];
+  const [match, kind] = [at.get("match") ?? firstPattern("R") ?? "", at.get("type") ?? ""];
   const name = JSON.stringify([db, match, kind]);
-  if (last.name !== name || at.has("again")) last = { name, found: [], waiting: [], cursor: null, looked: 0, over: false };
+  if (last.name !== name) last = { name, found: [], waiting: [], cursor: null, looked: 0, over: false };
   const search = last;
+  // After a reload or a change, the list is read again as far as it was.
+  const place = kept("keys")?.name === name ? kept("keys") : { count: 0, scroll: 0 };
 
   const databases = chooser(db);
   const kinds = h("select", {}, ["", ...Object.keys(kindsOf(db))].map((value) => h("option", { value, selected: value === kind }, value || "any")));
@@ -60,11 +65,11 @@ function finder(at, db, chosen, here) {
   const more = h("button", { type: "button" }, "More");
   let shownCount = 0;
   const draw = () => {
-    for (const { key, type } of search.found.slice(shownCount)) {
+    for (const { key, type, bytes } of search.found.slice(shownCount)) {
       const own = chosen !== null && JSON.stringify(key) === JSON.stringify(chosen);
       list.append(h("li", {}, h("a", {
         href: here({ key: JSON.stringify(key), new: null }), "aria-current": own ? "true" : null,
-      }, h("span", { class: "mono" }, line(key)), h("small", {}, type))));
+      }, h("span", { class: "mono" }, line(key)), h("small", {}, type, bytes > 0 && `, ${size(bytes)}`))));
     }
     shownCount = search.found.length;
     list.hidden = shownCount === 0;
@@ -73,19 +78,19 @@ function finder(at, db, chosen, here) {
     const count = shownCount === 1 ? "1 key" : `${shownCount.toLocaleString("en")} keys`;
     said.textContent = `${count}${looked}${search.over ? " in total" : ""}`;
   };
-  const find = async () => {
+  const find = async (goal) => {
     if (search.busy) return;
     search.busy = true;
     more.textContent = "Stop";
     try {
-      await walk(search, db, match, kind, draw, () => list.isConnected && !search.stopped);
+      await walk(search, goal, db, match, kind, draw, () => list.isConnected && !search.stopped);
     } catch (error) {
       said.textContent = error.message;
     }
     search.busy = search.stopped = false;
     more.textContent = "More";
   };
-  more.addEventListener("click", () => (search.busy ? (search.stopped = true) : find()));
+  more.addEventListener("click", () => (search.busy ? (search.stopped = true) : find(search.found.length + PAGE)));
   list.addEventListener("keydown", (event) => {
     const step = { ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" }[event.key];
     const next = step && event.target.closest("li")?.[step]?.firstElementChild;
@@ -94,26 +99,28 @@ function finder(at, db, chosen, here) {
       next.focus();
     }
   });
-  list.addEventListener("scroll", () => (search.scroll = list.scrollTop));
+  list.addEventListener("scroll", () => keep("keys", { name, count: shownCount, scroll: list.scrollTop }));
   list.addEventListener("click", () => (search.chosen = true));
   draw();
   // The page was made again since: the list is where it was.
   queueMicrotask(() => {
     head.elements[focused]?.focus();
     focused = -1;
-    list.scrollTop = search.scroll ?? 0;
+    list.scrollTop = place.scroll;
     const chosen = search.chosen && list.querySelector("[aria-current]");
     chosen && chosen.focus();
     // On a phone the value stands below the list.
     if (chosen && matchMedia("(max-width: 46rem)").matches) document.querySelector(".split > :last-child")?.scrollIntoView();
     search.chosen = false;
   });
-  if (search.found.length === 0 && !search.over) queueMicrotask(find);
+  if (search.found.length === 0 && !search.over) {
+    queueMicrotask(() => find(Math.max(PAGE, place.count)).then(() => (list.scrollTop ||= place.scroll)));
+  }
   return [head, list, h("div", { class: "row" }, more, said, h("a", { href: here({ new: "", key: null }) }, "New key"))];
 }
 
-/** Goes on with a search until a page more is found, all was seen, or nobody wants it. */
-async function walk(search, db, match, kind, draw, wanted) {
+/** Goes on with a search until `goal` keys are found, all was seen, or nobody wants it. */
+async function walk(search, goal, db, match, kind, draw, wanted) {
   const whole = match !== "" && !/[*?[\]\\]/.test(match);
   if (whole) {
     const type = await api.redis(["TYPE", match], db);
@@ -122,12 +129,11 @@ async function walk(search, db, match, kind, draw, wanted) {
     search.looked = 1;
     return draw();
   }
-  const goal = search.found.length + PAGE;
   while (!search.over && search.found.length < goal && wanted()) {
     if (search.waiting.length === 0) await scan(search, db, match, kind);
     const some = search.waiting.slice(0, goal - search.found.length);
-    const types = kind ? some.map(() => kind) : await api.each(some.map((key) => ["TYPE", key]), db);
-    search.found.push(...some.map((key, it) => ({ key, type: types[it].error ? "" : types[it] })));
+    const facts = await api.each(some.flatMap((key) => [["TYPE", key], ["MEMORY", "USAGE", key]]), db);
+    search.found.push(...some.map((key, it) => ({ key, type: facts[2 * it].error ? "" : facts[2 * it], bytes: facts[2 * it + 1] })));
     search.waiting.splice(0, some.length);
     search.over = search.cursor === "0" && search.waiting.length === 0;
     draw();

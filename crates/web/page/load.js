@@ -50,14 +50,14 @@ const largest = (bars) => bars.filter((bar) => bar.value > 0).sort((one, other) 
 
 /**
  * The `cards` of the main services, and the `charts` of one, over a range of `{ stepMs, spanMs }`.
- * `refresh(status)` redraws them, and returns what is known of each node.
+ * `refresh()` redraws them, and returns what is known of each node. `showHealth(status)` waits for nothing.
  */
 export default function load(service, { stepMs, spanMs }) {
   const cards = CARDS.map(card);
   const lines = CHARTS[service][1].map((chart) => lineChart(...chart));
   const bars = service === "" ? barCharts() : null;
   let points = [];
-  const refresh = async (status) => {
+  const refresh = async () => {
     [knownBuckets, knownShards, knownHealth].forEach((start) => start());
     const kept = points.slice(0, -POINTS_AGAIN);
     const overview = await api.ask(`/v1/overview?step_ms=${stepMs}&after=${kept.at(-1)?.at_ms ?? 0}`);
@@ -65,21 +65,22 @@ export default function load(service, { stepMs, spanMs }) {
     const fresh = overview.series.map((point) => ({ ...point, at_ms: Math.min(point.at_ms, overview.now_ms) }));
     points = [...kept, ...fresh].filter((point) => point.at_ms > overview.now_ms - spanMs);
     lines.forEach((chart) => chart.draw(pointsOf(points, service), stepMs));
-    cards.forEach((it) => it.draw(points, stepMs, overview, status));
+    cards.forEach((it) => it.draw(points, stepMs, overview));
     bars?.draw(overview);
     return overview.nodes;
   };
-  return { cards: h("div", { class: "cards" }, cards), charts: h("div", { class: "charts" }, lines, bars?.nodes), refresh };
+  const showHealth = (status) => cards.forEach((it) => it.showHealth(status));
+  return { cards: h("div", { class: "cards" }, cards), charts: h("div", { class: "charts" }, lines, bars?.nodes), refresh, showHealth };
 }
 
 function card({ title, view, service, rate, unit, errors }) {
   const [state, now, curve, details] = [h("span"), h("strong", {}, "–"), plot([rate]), h("div")];
   const node = h("a", { class: "card", href: address(view) },
     h("div", { class: "title" }, h("span", {}, title), state), h("div", { class: "rate" }, now, ` ${unit}`), curve, details);
-  node.draw = (series, stepMs, overview, status) => {
+  node.showHealth = (status) => state.replaceChildren(healthOf(service, status));
+  node.draw = (series, stepMs, overview) => {
     const points = pointsOf(series, service);
     const newest = points.at(-1) ?? {};
-    state.replaceChildren(healthOf(service, status));
     now.textContent = short(newest[rate]);
     if (points.length > 0) curve.draw(points, stepMs, Math.max(1, ...points.map((point) => point[rate] ?? 0)));
     details.replaceChildren(facts([
@@ -91,6 +92,7 @@ function card({ title, view, service, rate, unit, errors }) {
 
 /** Services are probed once they have stored something. Keys work while their shard has a leader. */
 function healthOf(service, status) {
+  if (2 * status.nodes.filter((it) => it.live).length <= status.nodes.length) return badge("no majority", "bad");
   if (service === "") {
     const shard = status.shards.find((it) => it.kind === "kv");
     return !shard ? "" : shard.leader === null ? badge("down", "bad") : badge("up", "good");

@@ -4,6 +4,7 @@ import { button, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { h, line, table } from "./dom.js";
 import { counted } from "./format.js";
+import { firstPattern } from "./permissions.js";
 
 /** Locks that are looked at in one go. */
 const PAGE = 200;
@@ -15,7 +16,7 @@ export default function locks() {
   let [cursor, rows] = ["0", []];
   const load = async () => {
     try {
-      const [next, names] = await api.redis(["LOCK.SCAN", cursor, "COUNT", PAGE]);
+      const [next, names] = await api.redis(["LOCK.SCAN", cursor, "MATCH", firstPattern("L") ?? "*", "COUNT", PAGE]);
       const shown = await api.each(names.map((name) => ["LOCK.SHOW", name]));
       cursor = String(next);
       rows.push(...names.flatMap((name, at) => (Array.isArray(shown[at]) ? [row(name, api.named(shown[at]), again)] : [])));

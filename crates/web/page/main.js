@@ -3,22 +3,25 @@
 // The address says what is shown: #/keys?db=0&match=user:* is the part "keys" with two words, so what
 // somebody sees can be sent to somebody else. A part is a function in a file of its own; it is given the
 // words and returns an element, whose `onstatus` is called with each status. A new part is a file, a line
-// in PARTS and in `page.rs`, and a title in `sidebar.js`. `dom.js` makes elements, `api.js` asks the server,
-// `view.js` shows what it answers, `action.js` does things and says how a shell would,
-// and `widgets.js`, `charts.js` and `format.js` have what several parts share.
+// in PARTS and in `page.rs`, a title in `sidebar.js`, and the right that it needs in `permissions.js`.
+// `dom.js` makes elements, `api.js` asks the server, `view.js` shows what it answers, `action.js` does things
+// and says how a shell would, and `widgets.js`, `charts.js` and `format.js` have what several parts share.
 
 import { where } from "./action.js";
 import * as api from "./api.js";
 import archive from "./archive.js";
 import buckets from "./buckets.js";
+import caches from "./caches.js";
 import console_ from "./console.js";
 import { h } from "./dom.js";
-import { counted } from "./format.js";
+import * as health from "./health.js";
 import ids from "./ids.js";
 import keys, { forget } from "./keys.js";
 import locks from "./locks.js";
 import login, { who } from "./login.js";
 import overview from "./overview.js";
+import * as permissions from "./permissions.js";
+import { scrollBack } from "./place.js";
 import requests from "./requests.js";
 import search from "./search.js";
 import shards from "./shards.js";
@@ -31,18 +34,19 @@ import { trouble } from "./view.js";
 import { address, current, go, heading, note } from "./widgets.js";
 
 const PARTS = {
-  "": overview, requests, shards, archive, users, search, buckets, keys, tree, locks, ids, slow, console: console_, ...tabs,
+  "": overview, requests, shards, archive, users, search, buckets, caches, keys, tree, locks, ids, slow, console: console_, ...tabs,
 };
+/** Every user has these views, so they are no place to begin. */
+const FOR_ALL = ["availability", "requests", "rpc", "lab"];
 const EVERY_MS = 2000;
+/** A node counts as silent when it has not answered for so long. */
+const PATIENCE_MS = 5000;
 
 const page = document.getElementById("page");
 const scroller = document.getElementById("scroll");
 const wanted = document.querySelector("#search input");
-const health = document.getElementById("health");
 /** The newest status. */
 let known = null;
-/** Why this user is told no status. The other parts may be theirs all the same. */
-let forbidden = null;
 let admitted = false;
 let shownAt = null;
 
@@ -56,10 +60,10 @@ function show() {
   if (moved) forget();
   if (moved) document.getElementById("command").hidden = true;
   wanted.value = part === search ? words.get("q") : "";
-  page.replaceChildren(part === overview && forbidden ? withoutStatus() : drawn(part, words));
+  page.replaceChildren(part === overview && !permissions.mayUse("") ? withoutStatus() : drawn(part, words));
   // Keys scroll what has the focus.
   if (moved) scroller.focus({ preventScroll: true });
-  if (moved) scroller.scrollTop = 0;
+  scrollBack(moved);
   tell();
 }
 
@@ -72,22 +76,21 @@ function drawn(part, words) {
   }
 }
 
-const withoutStatus = () => h("div", {}, heading("Overview"), trouble(forbidden),
-  note("The other pages show what your permissions allow."));
+const withoutStatus = () => h("div", {}, heading("Overview"),
+  note("The overview needs the rule +underpin.status. The menu has the views that you may use."));
 
 function tell() {
   if (known) page.firstElementChild?.onstatus?.(known);
 }
 
-function sayHealth(word, kind) {
-  health.className = kind;
-  if (health.textContent !== word) health.textContent = word;
-}
-
-/** Asks who this is; everything else waits for it. */
+/** Asks who this is; everything else waits for it. Nothing stays of what the last user saw. */
 function ask(why) {
   admitted = false;
-  sayHealth("", "");
+  health.heard(null);
+  document.querySelector("dialog")?.close();
+  document.getElementById("command").hidden = true;
+  wanted.value = "";
+  sidebar.offer(() => false);
   page.replaceChildren(login(why));
   document.getElementById("who").replaceChildren();
   api.forgetSession();
@@ -96,40 +99,38 @@ function ask(why) {
 function admit() {
   admitted = true;
   document.getElementById("who").replaceChildren(who(() => page.replaceChildren(login("You are using the page as the user default."))));
+  const first = [...sidebar.titles.keys()].find((name) => permissions.mayUse(name) && !FOR_ALL.includes(name));
+  if (current()[0] === "" && first) history.replaceState(null, "", address(first));
   show();
 }
 
+/** Without the right to the status, asking for the permissions shows whether the node and the session last. */
 async function look() {
-  const status = await api.status();
-  known = status;
-  const own = status.nodes.find((node) => node.status)?.status;
+  if (!known) await permissions.load();
+  sidebar.offer(permissions.mayUse);
+  known = permissions.mayUse("") ? await api.status().catch((error) => (api.isForbidden(error) ? null : Promise.reject(error))) : null;
+  health.heard(known);
+  const own = known?.nodes.find((node) => node.status)?.status;
   const here = own?.nodes.find((node) => node.node === own.node);
   if (here?.client_address) where.redis = here.client_address;
-  const bad = status.problems.filter((problem) => problem.bad).length;
-  const poor = status.problems.length - bad;
-  if (bad) sayHealth("✖ Requests are failing", "bad");
-  else if (poor) sayHealth(`▲ ${counted(poor, "warning")}`, "poor");
-  else sayHealth("● Healthy", "good");
 }
 
 /** Looks at the cluster, again and again, for as long as it lets us. */
 async function follow() {
+  const impatience = setTimeout(health.silent, PATIENCE_MS);
   try {
     if (!admitted || !document.hidden) await look();
     admitted ? tell() : admit();
   } catch (error) {
-    if (error.message.startsWith("NOPERM")) {
-      forbidden = error;
-      sayHealth("", "");
-      return admit();
-    }
     if (error.status === 403) return ask(error.message);
     if (error.status === 401) {
       return ask(api.hasSession() ? "Your session has ended."
         : api.user() === null ? "This cluster requires a login." : `This cluster has no enabled user ${api.user()}.`);
     }
-    sayHealth("✖ No answer", "bad");
+    health.silent();
     if (!admitted) page.replaceChildren(trouble(error));
+  } finally {
+    clearTimeout(impatience);
   }
   setTimeout(follow, EVERY_MS);
 }
@@ -141,6 +142,9 @@ async function findTree() {
 }
 
 addEventListener("hashchange", () => admitted && show());
+// A browser keeps a page that it has left, for Back. Its user may have logged out by then.
+addEventListener("pagehide", (event) => event.persisted && document.body.replaceChildren());
+addEventListener("pageshow", (event) => event.persisted && location.reload());
 addEventListener("keydown", (event) => {
   const isGlobal = event.key === "k" && (event.ctrlKey || event.metaKey);
   if (!isGlobal && (event.key !== "/" || event.target.closest("input, textarea, select, dialog"))) return;

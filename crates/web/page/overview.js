@@ -14,6 +14,8 @@ const RANGES = {
 
 /** Each of thousands of shards can have a problem. The worst come first. */
 const PROBLEMS_MAX = 10;
+/** The figures look old when their request has failed, or has taken this long. */
+const PATIENCE_MS = 5000;
 
 const titles = (table, title) => Object.fromEntries(Object.entries(table).map(([name, it]) => [name, title(it)]));
 
@@ -25,16 +27,25 @@ export default function overview(query) {
   const [nodes, shards] = [h("div"), h("div")];
   const figures = load(service, RANGES[range]);
   let [reports, refreshing] = [[], false];
+  const markOld = (isOld) => [figures.cards, figures.charts].forEach((it) => it.classList.toggle("old", isOld));
+  const complain = (why) => {
+    markOld(true);
+    reports = [];
+    coverage.textContent = `The charts are not up to date. ${why}`;
+  };
   const refresh = async (own) => {
     refreshing = true;
+    const impatience = setTimeout(complain, PATIENCE_MS, "The node is slow to answer.");
     try {
-      reports = await figures.refresh(own);
+      reports = await figures.refresh();
+      markOld(false);
       const missing = reports.filter((it) => it.leads === null).map((it) => `n${it.node}`);
       coverage.textContent = missing.length ? `The charts cover all nodes except ${missing.join(", ")}, which did not answer.` : "The charts cover all nodes.";
       nodes.replaceChildren(nodesOf(own, reports));
     } catch (error) {
-      coverage.textContent = `The charts are not up to date: ${error.message}`;
+      complain(error.message);
     }
+    clearTimeout(impatience);
     refreshing = false;
   };
   const page = h("div", {},
@@ -54,6 +65,7 @@ export default function overview(query) {
     const own = seen[0];
     facts.textContent = `This page is served by n${own.node}, which runs version ${own.version} and has been up for ${duration(own.uptime_ms)}.`;
     nodes.replaceChildren(nodesOf(own, reports));
+    figures.showHealth(own);
     if (!refreshing && !document.hidden) refresh(own);
     shards.replaceChildren(shardsOf(seen));
   };

@@ -18,7 +18,7 @@ export default function requests() {
       unreachable.length > 0 && h("p", { class: "poor" }, `No answer from ${unreachable.map((node) => `n${node}`).join(", ")}.`),
       listing(HEADS, others, { noun: "request", text, row: (it) => row(it, again) }),
     ];
-  });
+  }, { isLive: true });
   return h("div", {}, heading("Running requests", lookAgain(list.again)),
     note("Those that have computed longest come first. Without the permission monitor:top:cluster, you see only your own."), list);
 }

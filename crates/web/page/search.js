@@ -6,6 +6,7 @@
 
 import * as api from "./api.js";
 import { h, line } from "./dom.js";
+import { mayUse } from "./permissions.js";
 import { titles } from "./sidebar.js";
 import * as services from "./tabs.js";
 import { trouble } from "./view.js";
@@ -14,7 +15,7 @@ import { address, heading, note } from "./widgets.js";
 const SHOWN_MAX = 50;
 
 const SOURCES = {
-  "Pages": async () => [...titles].map(([name, title]) => [title, address(name)]),
+  "Pages": async () => [...titles].filter(([name]) => mayUse(name)).map(([name, title]) => [title, address(name)]),
   ...Object.assign({}, ...Object.values(services).map((view) => view.search)),
   "Key buckets": async () => (await api.knownBuckets()).map((it) => [it.name, address("keys", { db: it.number })]),
   "ID namespaces": async () => (await api.redis(["ID.NAMES"])).map((name) => [name, address("ids")]),
@@ -35,7 +36,7 @@ export default function search(query) {
   });
   const pattern = `*${wanted.replace(/[\\*?[\]]/g, "\\$&")}*`;
   return h("div", {}, heading(`Search for “${line(wanted)}”`), h("div", { class: "results" }, sections), said,
-    note("Keys and objects are too many to list here. ", h("a", { href: address("keys", { match: pattern }) }, "Scan the keys of database 0"),
+    mayUse("keys") && note("Keys and objects are too many to list here. ", h("a", { href: address("keys", { match: pattern }) }, "Scan the keys of database 0"),
       ", or open an S3 bucket to search it by prefix."));
 }
 

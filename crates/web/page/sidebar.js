@@ -9,8 +9,8 @@ const GROUPS = {
   },
   "Tables, topics, files": { sql: null, topics: null, messages: null, schemas: null, files: null },
   "Keys and locks": {
-    keys: "Keys", buckets: "Key buckets", tree: "Coordination tree", locks: "Locks", ids: "IDs",
-    console: "Redis console", slow: "Slow commands",
+    keys: "Keys", buckets: "Key buckets", caches: "Caches", tree: "Coordination tree", locks: "Locks",
+    ids: "IDs", console: "Redis console", slow: "Slow commands",
   },
   "More": { transactions: null, jobs: null, services: "Balanced services", rpc: null, lab: null },
 };
@@ -27,11 +27,16 @@ export const titles = new Map();
 export function build(views) {
   const others = [...served].filter(([name]) => !Object.values(GROUPS).some((group) => name in group));
   const groups = { ...GROUPS, More: { ...GROUPS.More, ...Object.fromEntries(others) } };
-  nav.replaceChildren(...Object.entries(groups).flatMap(([group, members]) => {
+  nav.replaceChildren(...Object.entries(groups).map(([group, members]) => {
     const names = Object.keys(members).filter((name) => name in views);
     names.forEach((name) => titles.set(name, members[name] ?? served.get(name)));
-    return [h("h2", {}, group), ...names.map((name) => h("a", { href: `#/${name}` }, titles.get(name)))];
+    return h("section", {}, h("h2", {}, group), names.map((name) => h("a", { href: `#/${name}`, hidden: true }, titles.get(name))));
   }));
+}
+
+/** Shows the links to those views whose names pass a test. */
+export function offer(isOffered) {
+  for (const link of nav.querySelectorAll("a")) link.hidden = !isOffered(link.hash.slice(2));
 }
 
 /** Marks the link of the view that is shown. */

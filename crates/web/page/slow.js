@@ -2,8 +2,9 @@
 
 import { button, form, quoted, redis as plan } from "./action.js";
 import * as api from "./api.js";
-import { h, label, line, paged } from "./dom.js";
+import { h, label, line } from "./dom.js";
 import { lookAgain, view } from "./view.js";
+import { paged } from "./widgets.js";
 
 const THRESHOLD = "slowlog-log-slower-than";
 const MOST = 1000;

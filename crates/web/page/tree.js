@@ -3,21 +3,23 @@
 import { CHANGED, button, checked, form, tree as plan } from "./action.js";
 import * as api from "./api.js";
 import { field, h, label, line } from "./dom.js";
+import { firstPattern } from "./permissions.js";
+import { redraw, trouble } from "./view.js";
 
 const link = (path) => `#/tree?${new URLSearchParams({ path })}`;
 const below = (path, name) => (path === "/" ? `/${name}` : `${path}/${name}`);
 
 export default function tree(at) {
-  const path = at.get("path") ?? "/";
+  const path = at.get("path") ?? (firstPattern("TV")?.replace(/\/?[*?[].*$/s, "") || "/");
   const left = h("section", { "aria-label": "Children" });
   const right = h("section", { "aria-label": "Node" });
   const load = async () => {
     try {
       const node = await api.tree({ get: path });
       left.replaceChildren(children(path, node));
-      right.replaceChildren(...about(path, node, load));
+      redraw(right, h("div", {}, about(path, node, load)));
     } catch (error) {
-      left.replaceChildren(h("p", { class: "bad" }, error.message));
+      left.replaceChildren(trouble(error));
       right.replaceChildren();
     }
   };
@@ -76,5 +78,5 @@ function about(path, { data, stat }, load) {
         confirm: `Delete ${line(path)}?`,
         then: () => (location.hash = link(parent)),
       })),
-  ].filter((it) => it);
+  ];
 }

@@ -1,12 +1,12 @@
 // Users, their rules, keys and quotas, and what this node refused them.
 
-import { button, form, redis as plan } from "./action.js";
+import { CHANGED, button, checked, form, redis as plan } from "./action.js";
 import { accessKeys, quotas } from "./access.js";
 import * as api from "./api.js";
-import { split } from "./console.js";
-import { h, label, line, paged } from "./dom.js";
+import { bytesOf, h, label, line } from "./dom.js";
+import { grants, revocation } from "./grants.js";
 import { view } from "./view.js";
-import { address, heading, listing, tabs } from "./widgets.js";
+import { address, heading, listing, note, paged, tabs } from "./widgets.js";
 
 const REFUSALS = 50;
 
@@ -15,60 +15,84 @@ const PARTS = { "": "Users", keys: "Access keys", quotas: "Quotas" };
 export default function users(query) {
   const part = query.get("part") ?? "";
   return h("div", {}, heading("Users"), tabs("Users", PARTS, part, (part) => address("users", { part })),
-    part === "keys" ? accessKeys() : part === "quotas" ? quotas() : accounts());
+    part === "keys" ? accessKeys() : part === "quotas" ? quotas() : query.has("user") ? account(query.get("user")) : accounts());
+}
+
+const RULES = "Rules are those of ACL SETUSER: ~app:* for keys, %L~jobs* for locks, %I~ for IDs, %T~/app* for the tree, " +
+  "%S~topics:read:orders for a service, &news for channels, and +@read or -del for commands.";
+
+const passwordField = (given) => h("input", { type: "password", autocomplete: "new-password", ...given });
+const exists = async (name) => (await api.redis(["ACL", "GETUSER", name])) !== null;
+
+/** A plan that adds rules to a user, and replaces its password if one is given. */
+function setUser(name, rules, password = "") {
+  const withPassword = (secret) => plan(["ACL", "SETUSER", name, ...rules, ...(password ? ["resetpass", `>${secret}`] : [])]);
+  // The command line is there for everybody who looks at the screen.
+  return { cli: withPassword("PASSWORD").cli, run: withPassword(password).run };
 }
 
 function accounts() {
-  const name = h("input", { required: true, autocomplete: "off", autocapitalize: "off" });
-  const password = h("input", { type: "password", autocomplete: "new-password" });
-  const rules = h("input", { class: "mono", spellcheck: "false", autocapitalize: "off", placeholder: "~app:* +@read +set" });
-  const change = (user) => {
-    name.value = user;
-    rules.focus();
-  };
-  let names = [];
-  const list = view(async (again) => {
-    names = await api.redis(["ACL", "USERS"]);
+  return view(async (again) => {
+    const names = await api.redis(["ACL", "USERS"]);
     const found = await api.each(names.map((user) => ["ACL", "GETUSER", user]));
     const refused = found.find((user) => user?.error);
     if (refused) throw new Error(refused.error);
     const all = names.flatMap((name, at) => (found[at] ? [{ name, user: api.named(found[at]) }] : []));
-    return listing(["user", "state", "rules", ""], all, { noun: "user", text: (it) => line(it.name), row: (it) => row(it.name, it.user, change, again) });
+    return [
+      listing(["user", "state", "rules", ""], all, { noun: "user", text: (it) => line(it.name), row: (it) => row(it.name, it.user, again) }),
+      h("h2", {}, "New user"), maker(again), note(RULES), h("h2", {}, "Refused by this node"), view(refusals),
+    ];
   });
-  const save = () => {
-    const on = names.includes(name.value) ? [] : ["on"];
-    const withPassword = (secret) =>
-      plan(["ACL", "SETUSER", name.value, ...on, ...split(rules.value), ...(password.value ? ["resetpass", `>${secret}`] : [])]);
-    // The command line is there for everybody who looks at the screen.
-    return { cli: withPassword("PASSWORD").cli, run: withPassword(password.value).run };
-  };
-  const saved = async () => {
-    // A new password ends its user's sessions.
-    if (password.value && name.value === api.user() && api.hasSession()) await api.login(name.value, password.value);
-    name.value = password.value = rules.value = "";
-    return list.again();
-  };
-  return h("div", {}, list,
-    h("h2", {}, "Create or change a user"),
-    form("Save", [label("Name", name), label("New password", password), label("Rules", rules, "wide")], save, { then: saved }),
-    h("p", { class: "faint" }, "Rules are added to those that the user has: ~app:* for keys, %L~jobs* for locks, %I~ for IDs, " +
-      "%T~/app* for the tree, %S~topics:read:orders for a service, &news for channels, +@read or -del for commands. " +
-      "resetkeys and -@all take them away."),
-    h("h2", {}, "Refused by this node"), view(refusals));
 }
 
-function row(name, user, change, again) {
-  const on = user.flags.includes("on");
+function maker(then) {
+  const [name, password, given] = [h("input", { required: true, autocomplete: "off", autocapitalize: "off" }), passwordField(), grants()];
+  const create = () => checked(setUser(name.value, ["on", ...given.rules], password.value), async () => !(await exists(name.value)),
+    `The user ${line(name.value)} exists, and was left as it is. To change it, use Change in its row.`);
+  return form("Create", [label("Name", name), label("Password", password), given.nodes], create, { then });
+}
+
+/** One user, whose rights and password can be changed. */
+const account = (name) => view(async (then) => {
+  const found = await api.redis(["ACL", "GETUSER", name]);
+  if (!found) return note(`There is no user ${line(name)}.`);
+  const [user, given, password] = [api.named(found), grants(), passwordField({ required: true })];
+  // ACL SETUSER would create a user who has been deleted meanwhile.
+  const change = (rules, secret) => checked(setUser(name, rules, secret), () => exists(name), `There is no user ${line(name)}.`);
+  const revoke = () => checked(setUser(name, revocation(new TextDecoder().decode(bytesOf(user.keys)).split(" "))),
+    async () => JSON.stringify(await api.redis(["ACL", "GETUSER", name])) === JSON.stringify(found), CHANGED);
+  const replaced = async () => {
+    // A new password ends its user's sessions.
+    if (name === api.user() && api.hasSession()) await api.login(name, password.value);
+    return then();
+  };
+  return [
+    h("h2", {}, `Rights of ${line(name)}`), h("pre", { id: "rules" }, rulesOf(user)),
+    form("Add", given.nodes, () => change(given.rules), { then }), note(RULES),
+    isOther(name) && button("Remove all rights", revoke, { confirm: `Take all rights from ${line(name)}, also those in services?`, then }),
+    h("h2", {}, "Password"),
+    form("Replace", [label("New password", password)], () => change([], password.value),
+      { confirm: `Replace the password of ${line(name)}? The old one stops working.`, then: replaced }),
+  ];
+});
+
+/** One click should not lock out the last who can let others in. */
+const isOther = (name) => name !== (api.user() ?? "default");
+
+function rulesOf(user) {
   const text = (rules) => [rules.keys, rules.channels, rules.commands].filter((it) => it).map(line).join(" ");
-  // One click should not lock out the last who can let others in.
-  const other = name !== (api.user() ?? "default");
+  return [text(user), ...user.selectors.map((it) => `(${text(api.named(it))})`)].join("\n");
+}
+
+function row(name, user, again) {
+  const [on, other] = [user.flags.includes("on"), isOther(name)];
   const turn = on ? "Turn off" : "Turn on";
   return [
     { data: name },
     `${on ? "on" : "off"}${user.flags.includes("nopass") ? ", needs no password" : ""}`,
-    { data: [text(user), ...user.selectors.map((it) => `(${text(api.named(it))})`)].join("\n") },
+    { data: rulesOf(user) },
     h("div", { class: "row" },
-      typeof name === "string" && h("button", { type: "button", "aria-label": `Change ${line(name)}`, onclick: () => change(name) }, "Change"),
+      typeof name === "string" && h("a", { href: address("users", { user: name }), "aria-label": `Change ${line(name)}` }, "Change"),
       other && button(turn, () => plan(["ACL", "SETUSER", name, on ? "off" : "on"]), {
         label: `${turn} ${line(name)}`, confirm: on && `Turn ${line(name)} off? Nobody can log in by that name then.`, then: again,
       }),

@@ -3,6 +3,7 @@
 import { CHANGED, button, checked, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { field, h, label, line, shown, table } from "./dom.js";
+import { size } from "./format.js";
 import { forget } from "./keys.js";
 import { view } from "./view.js";
 
@@ -63,7 +64,7 @@ const KINDS = {
     heads: ["id", "entry"], count: "XLEN",
     page: async (key, from, db) => {
       const found = await api.redis(["XREVRANGE", key, from ? `(${from}` : "+", "-", "COUNT", PAGE], db);
-      const entry = (flat) => pairs(flat).map((pair) => pair.map(line).join(": ")).join("\n");
+      const entry = (flat) => pairs(flat).map((pair) => pair.map(shown).join(": ")).join("\n");
       return { rows: found.map(([id, flat]) => [id, entry(flat)]), next: found.length === PAGE ? found.at(-1)[0] : null };
     },
     adds: ["field", "value"], make: (key, [name, text]) => ["XADD", key, "*", name, text],
@@ -103,13 +104,15 @@ function ifStill(db, [name, argument], seen, [verb, key, ...rest], why = CHANGED
 
 /** All about a key. */
 export function value(db, key, here) {
+  // The page of its items, which stays when one of them is saved.
+  const place = { from: null };
   return h("div", {}, h("h2", { class: "mono" }, line(key)), view(async (load) => {
     const [type, ttl, bytes] = await api.each([["TYPE", key], ["PTTL", key], ["MEMORY", "USAGE", key]], db);
     if (type.error) throw new Error(type.error);
     if (type === "none") return h("p", {}, "This key does not exist.");
     const kinds = kindsOf(db);
-    const body = type !== "string" ? items(db, key, kinds[type], load) : (kinds === LEADERLESS ? versions : text)(db, key, load);
-    const facts = [type, bytes > 0 && `about ${bytes.toLocaleString("en")} bytes`, ttl < 0 && "never expires", ttl >= 0 && `expires in ${lasting(ttl)}`];
+    const body = type !== "string" ? items(db, key, kinds[type], place, load) : (kinds === LEADERLESS ? versions : text)(db, key, load);
+    const facts = [type, bytes > 0 && `about ${size(bytes)}`, ttl < 0 && "never expires", ttl >= 0 && `expires in ${lasting(ttl)}`];
     return [h("p", { class: "faint" }, facts.filter((it) => it).join(", ")), await body, about(db, key, ttl, here, load)];
   }));
 }
@@ -119,7 +122,7 @@ function lasting(ms) {
   return s < 120 ? `${s} s` : s < 7200 ? `${Math.round(s / 60)} min` : s < 172_800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86_400)} days`;
 }
 
-/** A string. It is stored only over the version that was read. */
+/** A string. It is stored only over the value that was read. */
 async function text(db, key, load) {
   const bytes = await api.redis(["STRLEN", key], db);
   if (bytes > TEXT_BYTES) {
@@ -130,8 +133,14 @@ async function text(db, key, load) {
   if (found === null) throw new Error("it is gone");
   const [version, now] = found;
   const edited = field(now, { large: true });
-  return form("Save", label("Value", edited.nodes, "wide"),
-    () => plan(["UNDERPIN.CAS", key, version, "SET", edited.word, "KEEPTTL"], db), { then: load });
+  const over = (version) => plan(["UNDERPIN.CAS", key, version, "SET", edited.word, "KEEPTTL"], db);
+  const run = async () => {
+    // A new TTL changes the version too.
+    const [newest, stored] = (await api.redis(["UNDERPIN.GET", key], db)) ?? [];
+    if (JSON.stringify(stored) !== JSON.stringify(now)) throw new Error(CHANGED);
+    return over(newest).run();
+  };
+  return form("Save", label("Value", edited.nodes, "wide"), () => ({ cli: over(version).cli, run }), { then: load });
 }
 
 /** A string without a leader: all values of which none came later. One is stored in place of just those. */
@@ -145,11 +154,12 @@ async function versions(db, key, load) {
 }
 
 /** Everything else: rows, in pages. */
-async function items(db, key, kind, load) {
+async function items(db, key, kind, place, load) {
   const count = await api.redis([kind.count, key], db);
   const node = h("div");
   const show = async (from) => {
     const { rows, next } = await kind.page(key, from, db);
+    place.from = from;
     const drawn = rows.map((row) => [...row.map((cell) => ({ data: cell })), acts(db, key, kind, row, load)]);
     node.replaceChildren(
       table([...kind.heads, ""], drawn),
@@ -158,7 +168,7 @@ async function items(db, key, kind, load) {
         next !== null && h("button", { type: "button", onclick: () => show(next) }, "Next page"),
         h("span", { class: "faint" }, `${rows.length} of ${count.toLocaleString("en")}`)));
   };
-  await show(null);
+  await show(place.from);
   const fields = kind.adds.map(() => field(""));
   const add = () => {
     const row = fields.map((it) => it.word);
@@ -183,10 +193,11 @@ function acts(db, key, kind, row, load) {
     const edited = field(row[kind.edits]);
     const change = () => ifStill(db, kind.read(row), row[kind.edits], kind.edit(key, row, edited.word));
     const save = form("Save", edited.nodes, change, { then: load });
-    cell.replaceChildren(save);
+    save.dataset.name = cell.dataset.name;
+    cell.replaceWith(save);
     edited.text.focus();
   };
-  const cell = h("div", { class: "row" },
+  const cell = h("div", { class: "row", "data-name": `Edit ${name}` },
     kind.edit && h("button", { type: "button", onclick: edit, "aria-label": `Edit ${name}` }, "Edit"),
     kind.remove && button("Remove", () => plan(kind.remove(key, row), db),
       { confirm: `Remove ${name}?`, label: `Remove ${name}`, then: load }));

@@ -5,6 +5,8 @@ import { counted } from "./format.js";
 
 /** Rows of a list that are shown at a time. */
 const ROWS = 50;
+/** The same for a table without a filter. */
+const PAGED_ROWS = 100;
 
 /** The address of a view. Parameters without a value are left out. */
 export function address(name, parameters = {}) {
@@ -21,7 +23,7 @@ export const current = () => [place()[0], new URLSearchParams(place()[1])];
 export const here = (changed) => address(current()[0], { ...Object.fromEntries(current()[1]), ...changed });
 
 /** Puts parameters into the address bar without drawing the view again. */
-export const remember = (changed) => history.replaceState(null, "", here(changed));
+export const remember = (changed) => history.replaceState(history.state, "", here(changed));
 
 /** Shows an address, also if it is the current one. */
 export function go(target) {
@@ -56,6 +58,27 @@ export async function every(node, pauseMs, refresh) {
     if (!document.hidden) await refresh();
     await new Promise((wake) => setTimeout(wake, pauseMs));
   } while (node.isConnected);
+}
+
+/** A table that may be long, a page at a time. The address keeps the page under `key`, unless that is null. */
+export function paged(heads, rows, key = `${heads[0]}-page`) {
+  if (rows.length <= PAGED_ROWS) return table(heads, rows);
+  const [body, said] = [h("div"), h("span", { class: "faint", role: "status" })];
+  let page = (key && Math.floor(Number(current()[1].get(key)))) || 1;
+  const draw = () => {
+    page = Math.max(1, Math.min(page, Math.ceil(rows.length / PAGED_ROWS)));
+    const from = (page - 1) * PAGED_ROWS;
+    body.replaceChildren(table(heads, rows.slice(from, from + PAGED_ROWS)));
+    said.textContent = `${from + 1} to ${Math.min(from + PAGED_ROWS, rows.length)} of ${rows.length}`;
+  };
+  const turn = (by) => {
+    page += by;
+    draw();
+    if (key) remember({ [key]: page > 1 ? page : null });
+  };
+  draw();
+  const button = (name, by) => h("button", { type: "button", onclick: () => turn(by) }, name);
+  return h("div", {}, h("div", { class: "row" }, button("Previous page", -1), button("Next page", 1), said), body);
 }
 
 /**

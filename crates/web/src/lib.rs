@@ -11,8 +11,10 @@
 //! | `/readyz` | 200 if requests can be served; `?verbose` lists every check |
 //! | `/metrics` | numbers for Prometheus, in base units |
 //! | `/v1/session` | the logins of the web page; see [`session`] |
+//! | `/v1/permissions` | what the user who asks may do; see [`permissions`] |
 //! | `/v1/status` | the cluster at a glance; see [`status`] |
 //! | `/v1/overview` | the load of all nodes; see [`overview`] |
+//! | `/v1/backups` | the ages of the last backup and of the archives; see [`backups`] |
 //! | `/v1/nodes/…/safe-to-stop` | whether a node may stop; see [`stopping`] |
 //! | `/v1/redis` | Redis' commands; see [`redis`] |
 //! | `/v1/buckets` | buckets besides the sixteen databases; see [`buckets`] |
@@ -29,6 +31,7 @@
 //! what only local programs should; its requests carry that name, and are refused.
 
 mod arrival;
+mod backups;
 mod buckets;
 mod commands;
 mod events;
@@ -44,6 +47,7 @@ mod overview;
 mod page;
 mod password;
 mod paused;
+mod permissions;
 mod problems;
 mod process;
 mod redis;
@@ -58,6 +62,7 @@ mod upkeep;
 mod watch;
 
 pub use password::LoginQueues;
+pub use permissions::Permissions;
 pub use problems::{Check, Problem, problem};
 pub use session::{Session, Sessions};
 pub use upkeep::Certificates;
@@ -68,7 +73,7 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use base::Bytes;
 use kit::Connection;
 use kit::resources::tasks::supervise;
@@ -99,6 +104,10 @@ pub struct Options {
     pub metrics_need_login: bool,
     /// The certificates whose expiry is watched. Default: none.
     pub certificates: Option<Arc<dyn Certificates>>,
+    /// The users' rules. Default: none.
+    pub permissions: Option<Arc<dyn Permissions>>,
+    /// The ports of HTTP and HTTPS, which the other nodes' pages name. Default: none.
+    pub ports: (Option<u16>, Option<u16>),
 }
 
 /// What the services add.
@@ -132,6 +141,7 @@ pub(crate) struct Site {
     ids_open: Arc<AtomicBool>,
     metrics_need_login: bool,
     sessions: Option<Arc<dyn Sessions>>,
+    permissions: Option<Arc<dyn Permissions>>,
     /// Every node was ready once.
     started: AtomicBool,
     history: history::History,
@@ -164,7 +174,7 @@ pub(crate) struct Client {
 /// All routes of a node's HTTP port, for [`serve::handler`]. Call it inside a tokio runtime: it spawns
 /// the tasks that sample the page's charts.
 pub fn site(node: Cluster, options: Options, services: Services) -> Router {
-    let reporter = overview::Reporter::new(node.clone(), services.metrics.clone());
+    let reporter = overview::Reporter::new(node.clone(), services.metrics.clone(), options.ports);
     overview::start(&reporter, services.peers.as_ref());
     let db = services.context.as_ref().map(|context| context.database().clone());
     let site = Arc::new(Site {
@@ -179,6 +189,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         ids_open: options.ids_open,
         metrics_need_login: options.metrics_need_login,
         sessions: services.sessions,
+        permissions: options.permissions,
         checks: services.checks,
         started: AtomicBool::new(false),
         history: history::History::default(),
@@ -193,7 +204,9 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     tokio::spawn(supervise("history", move || history::keep(Arc::clone(&sampled))));
     Router::new()
         .route("/v1/session", get(session::show).post(session::begin).delete(session::end))
+        .route("/v1/permissions", post(permissions::show))
         .route("/v1/status", get(status::status))
+        .route("/v1/backups", get(backups::ages))
         .route("/v1/overview", get(overview::overview))
         .route("/v1/nodes/{node}/safe-to-stop", get(stopping::safe_to_stop))
         .route("/livez", get(health::live))
@@ -265,4 +278,5 @@ fn counts_for_quota(path: &str) -> bool {
     let first = path.split('/').nth(1).unwrap_or_default();
     !matches!(first, "" | "livez" | "readyz" | "startupz" | "metrics" | "commands" | "page")
         && !matches!(path, "/v1/status" | "/v1/overview" | "/v1/session" | "/favicon.ico")
+        && !matches!(path, "/v1/permissions" | "/v1/backups")
 }

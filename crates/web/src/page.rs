@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 28] = [
+const FILES: [(&str, &str); 33] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -49,6 +49,11 @@ const FILES: [(&str, &str); 28] = [
     ("shards.js", include_str!("../page/shards.js")),
     ("archive.js", include_str!("../page/archive.js")),
     ("access.js", include_str!("../page/access.js")),
+    ("caches.js", include_str!("../page/caches.js")),
+    ("grants.js", include_str!("../page/grants.js")),
+    ("health.js", include_str!("../page/health.js")),
+    ("permissions.js", include_str!("../page/permissions.js")),
+    ("place.js", include_str!("../page/place.js")),
 ];
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \

@@ -128,7 +128,7 @@ pub(crate) fn json_response(told: &Value) -> Response {
 }
 
 /// The commands that a body asks for, and whether it is a list of them.
-fn commands(asked: &Value) -> Result<(Vec<Words>, bool), String> {
+pub(crate) fn commands(asked: &Value) -> Result<(Vec<Words>, bool), String> {
     const EXAMPLE: &str = "expected a command such as [\"GET\", \"key\"], or a list of commands";
     let items = asked.as_array().filter(|items| !items.is_empty());
     let items = items.ok_or_else(|| format!("{}: {EXAMPLE}", shortened(asked)))?;

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-const ARCHIVES: Bucket = Bucket::system("_archive");
+pub(crate) const ARCHIVES: Bucket = Bucket::system("_archive");
 const PERIOD: Duration = Duration::from_secs(5);
 /// An archive is behind after this time, or after two of its intervals.
 const STALE_MS: u64 = 300_000;
@@ -45,11 +45,11 @@ pub(crate) struct Upkeep {
 }
 
 /// What the cluster knows of one archive.
-struct Archive {
+pub(crate) struct Archive {
     archiver: Value,
     is_active: bool,
     /// How far it is behind. `None` before its first point.
-    age_ms: Option<u64>,
+    pub age_ms: Option<u64>,
     damage: Option<String>,
 }
 
@@ -127,7 +127,7 @@ impl Upkeep {
     }
 }
 
-async fn read_archives(db: &Database) -> Result<Vec<Archive>, Error> {
+pub(crate) async fn read_archives(db: &Database) -> Result<Vec<Archive>, Error> {
     let mut archives = Vec::new();
     // After a restore or a new start, one location can have had several archives.
     for (key, archiver) in db.range(&ARCHIVES, &Range::prefix("archiver/")).await? {
@@ -150,7 +150,7 @@ async fn read_archives(db: &Database) -> Result<Vec<Archive>, Error> {
 }
 
 impl Archive {
-    fn location(&self) -> &str {
+    pub fn location(&self) -> &str {
         self.archiver["location"].as_str().unwrap_or_default()
     }
 

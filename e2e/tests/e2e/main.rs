@@ -87,6 +87,7 @@ mod sql;
 mod sql_accounts;
 mod sql_differential;
 mod sql_fragments;
+mod sql_http;
 mod sql_outdated;
 mod sql_privileges;
 mod sql_programs;

@@ -36,6 +36,16 @@ fn a_node_shows_the_load_of_the_others_and_says_which_one_is_missing() {
         assert_eq!(newest["services"]["sql"]["requests_per_s"], 0.0);
         (newest["connections"].as_u64()? > idle.len() as u64).then_some(())
     });
+    let status = servers.tell(0, &["status"]);
+    assert!(status.contains("Backup   none is recorded") && !status.contains("TERM"), "{status}");
+    servers.tell(0, &["backup", &servers.home(0).join("saved").display().to_string()]);
+    wait::until("a status with the space and the backup", wait::READY, || {
+        let status = servers.tell(0, &["status"]);
+        let line = |start: &str| status.lines().find(|line| line.starts_with(start));
+        let has_space = line("n3 ")?.ends_with("iB");
+        (line("All is well.").is_some() && has_space && line("Backup")?.ends_with(" ago"))
+            .then_some(())
+    });
     servers.kill(2);
     wait::until("n3 to be missing", wait::READY, || {
         let nodes = &overview(&servers, "")?["nodes"];

@@ -49,6 +49,12 @@ fn deep_lists_and_the_search_stay_small_with_10_000_topics_tables_and_objects() 
     use_page(&with_every_listener(1).servers, "long_lists.py", &[]);
 }
 
+#[test]
+#[ignore = "deep tier"]
+fn deep_the_page_does_not_mislead_and_neither_changes_nor_hides_data() {
+    use_page(&with_every_listener(3).servers, "trust.py", &[]);
+}
+
 fn with_every_listener(count: u16) -> FileServers {
     let next = Cell::new(place::ports(2 * count));
     let listen = |home: &Path| {
@@ -62,7 +68,11 @@ fn with_every_listener(count: u16) -> FileServers {
 }
 
 fn use_page(servers: &Servers, script: &str, words: &[&str]) {
+    let pids = Vec::from_iter(servers.ids().iter().map(u32::to_string));
+    let pages = Vec::from_iter((0..pids.len()).map(|node| servers.http(node).to_string()));
     let output = Command::new(place::python())
+        .env("UNDERPIN_PIDS", pids.join(" "))
+        .env("UNDERPIN_PAGES", pages.join(" "))
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("UNDERPIN_BIN", place::underpin())

@@ -59,7 +59,7 @@ fn deep_the_manager_moves_at_a_stop_and_a_freeze_and_status_shows_the_outages_of
     let mut nodes = SqlServers::start(3);
     nodes.query(0, "CREATE DATABASE shop; CREATE TABLE shop.t AS SELECT 0 AS v");
     await_sql(&nodes, 0, "up");
-    let status = nodes.servers.tell(0, &["status"]);
+    let status = nodes.servers.tell(0, &["status", "--details"]);
     assert!(status.contains("SERVICE  HEALTH") && status.contains("ROLE  NODE"), "{status}");
 
     let stopped = manager(&nodes, 0);

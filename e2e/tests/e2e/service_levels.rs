@@ -46,7 +46,7 @@ fn deep_losing_the_majority_or_all_nodes_shows_as_an_outage_of_that_length() {
     let mut servers = Servers::formatted(3).started();
     assert_outage(&mut servers, &[0, 1], 4, 1);
     assert_outage(&mut servers, &[0, 1, 2], 2, 2);
-    assert!(servers.tell(0, &["status"]).contains("OUTAGE BEGAN"));
+    assert!(servers.tell(0, &["status", "--details"]).contains("OUTAGE BEGAN"));
     assert_eq!(resp::reply(servers.address(0), &["EXISTS", "underpin:probe"]).text(), "0");
 }
 

@@ -5,8 +5,9 @@
 
 import { button, quoted } from "./action.js";
 import * as api from "./api.js";
-import { h, label, line, paged } from "./dom.js";
+import { h, label, line } from "./dom.js";
 import { lookAgain, view } from "./view.js";
+import { paged } from "./widgets.js";
 
 const SHARE = "balance:";
 const ADDRESS = "balance:address:";

@@ -1,13 +1,15 @@
 // The Files tab: buckets and their objects, with the capacity and the state of repair.
 
-import { button, form, quoted } from "./action.js";
+import { button, form } from "./action.js";
 import { ask } from "./api.js";
 import { h, label, line, table } from "./dom.js";
 import { settings } from "./files-bucket.js";
 import { sharer } from "./files-link.js";
 import { PAGE_KEYS, all, decoded, download, link, read, s3, text, url } from "./files-s3.js";
+import { folderMaker, uploader } from "./files-upload.js";
 import { emptiness, uploads, versions } from "./files-versions.js";
 import { size, utc } from "./format.js";
+import { mayIn } from "./permissions.js";
 import { lookAgain, view } from "./view.js";
 import { address, badge, go, heading, here, listing, note, tabs } from "./widgets.js";
 
@@ -37,7 +39,7 @@ async function overview(again) {
     listing(["bucket", "created", "actions"], found, { noun: "bucket", text: (it) => it.bucket, row }),
     form("Create bucket", [label("Name", name)], create, { then: again }),
     // Asking for the status starts the store's background tasks, which an unused store spares.
-    found.length > 0 && view(capacity),
+    found.length > 0 && mayIn("files", "status") && view(capacity),
   ];
 }
 
@@ -82,7 +84,7 @@ function bucketView(query) {
     tabs("Bucket", PARTS, part, (part) => address("files", { bucket, prefix, part })),
     isList && h("form", { onsubmit }, h("div", { class: "row" }, wanted, h("button", {}, "Find"))),
     body,
-    isList && part === "" && upload(bucket, prefix, body.again));
+    isList && part === "" && [uploader(bucket, prefix, body.again), folderMaker(bucket, prefix)]);
 }
 
 async function folder(bucket, prefix, find, after, again) {
@@ -114,35 +116,21 @@ function object(bucket, prefix, entry, again) {
     run: () => s3("DELETE", bucket, { key }),
   });
   return [
-    { data: line(name || key) },
+    name === "" ? h("span", { class: "faint" }, "(this folder)") : { data: line(name) },
     size(text(entry, "Size")),
     utc(text(entry, "LastModified")),
     h("div", { class: "row" },
       h("a", { href: address("files", { bucket, prefix, find: name, part: "versions" }) }, "Versions"),
       h("a", { href: address("files", { bucket, prefix, share: key }) }, "Share"),
       download(bucket, key),
-      button("Delete", remove, { confirm: `Delete ${line(key)}?`, then: again })),
+      button("Delete", remove, { confirm: () => deletion(bucket, key), then: again })),
   ];
 }
 
-function upload(bucket, prefix, again) {
-  const chooser = h("input", { type: "file", multiple: true, required: true });
-  const replaces = h("input", { type: "checkbox" });
-  const put = (body) => s3("PUT", bucket, { key: prefix + body.name, body, headers: replaces.checked ? {} : { "If-None-Match": "*" } })
-    .catch((error) => {
-      throw error.status === 412 ? new Error(`${line(body.name)} exists. To overwrite it, select "Replace existing objects".`) : error;
-    });
-  const plan = () => ({
-    cli: [...chooser.files]
-      .map((file) => `underpin fs cp ${quoted(`./${file.name}`)} ${url(bucket, prefix)}`)
-      .join("; "),
-    run: async () => {
-      try {
-        for (const file of chooser.files) await put(file);
-      } finally {
-        await again();
-      }
-    },
-  });
-  return form("Upload", [label("Files", [chooser, h("label", { class: "check" }, replaces, "Replace existing objects")])], plan);
+/** What deleting an object does depends on its bucket's versioning, which not every user may read. */
+async function deletion(bucket, key) {
+  const status = await read(bucket, { versioning: "" }).then((it) => text(it, "Status"), () => null);
+  if (status === "") return `Delete ${line(key)} permanently? The bucket keeps no versions, so this cannot be undone.`;
+  if (status === "Enabled") return `Delete ${line(key)}? The bucket keeps its versions, from which it can be restored.`;
+  return `Delete ${line(key)}? This is permanent, unless it was written while the bucket kept versions.`;
 }

@@ -68,6 +68,7 @@ pub const SERVICE: Service = Service {
             ("files-bucket.js", include_str!("../page/files-bucket.js")),
             ("files-versions.js", include_str!("../page/files-versions.js")),
             ("files-link.js", include_str!("../page/files-link.js")),
+            ("files-upload.js", include_str!("../page/files-upload.js")),
         ],
     }),
     openapi: include_str!("openapi.json"),

@@ -2,9 +2,9 @@
 
 import { button } from "./action.js";
 import { ask } from "./api.js";
-import { h, line, paged, table } from "./dom.js";
+import { h, line, table } from "./dom.js";
 import { lookAgain, view } from "./view.js";
-import { heading } from "./widgets.js";
+import { heading, paged } from "./widgets.js";
 
 const TONES = {
   succeeded: "good", done: "good", failed: "bad", lost: "poor", cancelled: "poor",

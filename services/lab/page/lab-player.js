@@ -40,6 +40,7 @@ export class Player {
     this.parts = {
       stage: html("div"),
       diagram: html("div", { class: "scrolls" }),
+      legend: html("p", { class: "legend" }),
       sentence: html("p", { class: "sentence", "aria-live": "polite" }),
       clock: html("output", { "aria-live": "off" }),
       checks: html("ul", { class: "checks" }),
@@ -52,7 +53,7 @@ export class Player {
     };
     const { parts } = this;
     this.element = html("div", { class: "player" },
-      html("section", { class: "card theatre" }, parts.stage, parts.sentence, this.transport()),
+      html("section", { class: "card theatre" }, parts.stage, parts.legend, parts.sentence, this.transport()),
       html("div", { class: "side" },
         card("", "Invariants and goals", parts.checks), parts.charts,
         card("break", "Break something", parts.controls,
@@ -75,6 +76,7 @@ export class Player {
     this.diagram = new Diagram(run, (time) => this.seek(time));
     this.parts.stage.replaceChildren(this.stage.element);
     this.parts.diagram.replaceChildren(this.diagram.element);
+    this.parts.legend.replaceChildren(...run.legend.map(([text, tone]) => html("span", { class: tone }, text)));
     this.slider.max = run.frames.length - 1;
     redraw(this.parts.faults, panels.faults(run, this.actions));
     this.story = run.frames.flatMap(({ at, text, weight }, step) => (weight === "detail" ? [] : [{
@@ -139,10 +141,15 @@ export class Player {
     this.show(this.step, this.time, true);
   }
 
-  /** Adds a fault now. Later drops are removed, because their messages get other numbers. */
+  /**
+   * Adds a fault now. Later drops are removed, because their messages get other numbers. Whoever kills,
+   * pauses or revives a node takes it over, so what was planned for its life is removed too.
+   */
   inflict(fault) {
     const now = Math.floor(this.time);
-    const kept = this.run.faults.filter((it) => parseInt(it) <= now || !it.includes(".drop."));
+    const nodeOf = (text) => /\b(?:kill|restart|pause|resume)\.(.+)$/.exec(text)?.[1];
+    const isOverruled = (it) => it.includes(".drop.") || (nodeOf(fault) !== undefined && nodeOf(it) === nodeOf(fault));
+    const kept = this.run.faults.filter((it) => parseInt(it) <= now || !isOverruled(it));
     this.setFaults([...kept, `${now}.${fault}`], now);
   }
 

@@ -12,8 +12,8 @@
 export class Run {
   /** @param {object} answer The body of /v1/lab/run. */
   constructor(answer) {
-    const { seed, choices, faults, duration, nodes, links } = answer;
-    Object.assign(this, { seed, choices, faults, duration, nodes, links });
+    const { seed, choices, faults, duration, nodes, links, legend } = answer;
+    Object.assign(this, { seed, choices, faults, duration, nodes, links, legend });
     /** @type {Message[]} */
     this.messages = answer.messages.map((message, id) => ({ ...message, id }));
     /** @type {Frame[]} */

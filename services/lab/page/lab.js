@@ -139,8 +139,8 @@ const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? html("cod
 addEventListener("keydown", (event) => {
   const player = current?.player;
   if (!player?.element.isConnected || event.ctrlKey || event.altKey || event.metaKey) return;
-  // Fields need all of these keys, and buttons need the space bar.
-  if (event.target.closest(event.key === " " ? "input, select, button" : "input, select")) return;
+  // Fields need all of these keys. The lab's own buttons leave the space bar to the player, and take Enter.
+  if (event.target.closest(event.key === " " ? "input, select, button:not(.lab *)" : "input, select")) return;
   const action = {
     " ": () => player.toggle(),
     ArrowRight: () => player.goTo(player.step + 1),
@@ -154,3 +154,6 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   action();
 });
+
+// Firefox presses a button when the space bar is released.
+addEventListener("keyup", (event) => event.key === " " && event.target.matches(".lab button") && event.preventDefault());

@@ -20,6 +20,7 @@ pub fn run(request: &Request, trace: &Trace) -> Value {
         "duration": trace.duration,
         "nodes": trace.places.iter().map(place).collect::<Value>(),
         "links": trace.links,
+        "legend": trace.legend.iter().map(|(text, tone)| json!([text, word(tone)])).collect::<Value>(),
         "messages": trace.messages.iter().map(message).collect::<Value>(),
         "steps": trace.steps.iter().map(step).collect::<Value>(),
     })

@@ -129,6 +129,16 @@ fn no_faults_break_an_invariant_that_the_protocol_guarantees() {
 }
 
 #[test]
+fn the_story_of_raft_says_when_the_majority_goes_and_returns() {
+    let faults = "100.kill.n1,200.pause.n2,300.partition.n3,400.kill.n3,500.resume.n2";
+    let steps = run(&format!("scene=raft&faults={faults}")).steps;
+    let times =
+        |text| Vec::from_iter(steps.iter().filter(|it| it.text.contains(text)).map(|it| it.at));
+    assert_eq!(times("The majority is gone"), [300]);
+    assert_eq!(times("A majority can work together again"), [500]);
+}
+
+#[test]
 fn a_dropped_message_never_arrives() {
     let trace = run("scene=tcc&try=prompt&faults=40.drop.0");
     assert_eq!(trace.messages[0].lost, Some(40));

@@ -14,6 +14,8 @@ pub struct Trace {
     pub places: Vec<Place>,
     /// The links that are drawn. Messages may travel between any two nodes.
     pub links: Vec<(Node, Node)>,
+    /// What the colors of the nodes' cells mean.
+    pub legend: &'static [(&'static str, Tone)],
     pub faults: Vec<Fault>,
     pub messages: Vec<Flight>,
     /// The first step has the initial state of everything.

@@ -21,6 +21,8 @@ pub trait Scene {
     const DURATION: Ms;
     /// The times at which [`Scene::story`] is asked for faults.
     const STORY: &[Ms] = &[];
+    /// What the colors of the nodes' cells mean.
+    const LEGEND: &[(&str, Tone)] = &[];
 
     fn places(&self) -> Vec<Place>;
 
@@ -56,6 +58,9 @@ pub trait Scene {
 
     /// The node `net.me` starts after a crash, and must forget what it had not stored.
     fn restart(&mut self, _net: &mut Net<Self::Event>) {}
+
+    /// Says what the fault that has just happened means for the protocol.
+    fn explain_fault(&mut self, _net: &mut Net<Self::Event>) {}
 
     fn state(&self, node: Node) -> State;
 
@@ -98,7 +103,7 @@ pub fn run<S: Scene>(scene: S, seed: u64, faults: Option<&str>) -> Result<Trace,
     world.net.note(if cut_short { "The run has too many events." } else { "The scene ends." });
     world.record(None, None);
     let (links, messages, steps) = (world.scene.links(), world.net.flights, world.steps);
-    Ok(Trace { duration: S::DURATION, places, links, faults, messages, steps })
+    Ok(Trace { duration: S::DURATION, places, links, legend: S::LEGEND, faults, messages, steps })
 }
 
 struct World<S: Scene> {
@@ -203,6 +208,7 @@ impl<S: Scene> World<S> {
         let (node, sentence) = self.apply(action);
         let sentence = sentence.unwrap_or_else(|| "A fault has no effect at this time.".into());
         self.net.said.insert(0, (Weight::Fault, sentence));
+        self.scene.explain_fault(&mut self.net);
         self.record(node, None);
         if let Some(node) = node.filter(|node| self.net.is_up(*node)) {
             for due in std::mem::take(&mut self.held[node]) {

@@ -3,17 +3,25 @@
 // queries that any client can send.
 
 import { button, quoted as shellWord } from "./action.js";
-import { ask, call } from "./api.js";
-import { h, line, paged, table } from "./dom.js";
+import { Refused, ask, call } from "./api.js";
+import { h, line, table } from "./dom.js";
 import { duration, short, utc } from "./format.js";
+import { mayIn } from "./permissions.js";
+import { keep, kept } from "./place.js";
 import { replication } from "./sql-replication.js";
 import { lookAgain, trouble, view } from "./view.js";
-import { address, facts, heading, here, listing, note, tabs } from "./widgets.js";
+import { address, facts, heading, here, listing, note, paged, remember, tabs } from "./widgets.js";
 
 const PARTS = {
   "": "Databases", console: "Console", statements: "Costliest statements", slow: "Slow statements", deadlocks: "Deadlocks",
   sessions: "Sessions", locks: "Lock waits", replication: "Replication",
 };
+/** These show what all users do, and need the privilege PROCESS. */
+const OF_THE_SERVER = ["statements", "slow", "deadlocks", "locks", "replication"];
+/** These change by themselves. */
+const LIVE = ["sessions", "locks", "replication"];
+/** MySQL's errors for a missing privilege. */
+const DENIED = [1044, 1142, 1143, 1227];
 /** The orders of the costliest statements, each with its title and its column. */
 const ORDERS = {
   "": ["Total time", "SUM_TIMER_WAIT"], mean: ["Mean time", "AVG_TIMER_WAIT"], runs: ["Runs", "COUNT_STAR"],
@@ -21,6 +29,9 @@ const ORDERS = {
 };
 const DIGESTS = "performance_schema.events_statements_summary_by_digest";
 const STATEMENTS_MAX = 500;
+const HISTORY_MAX = 50;
+/** As in the history of MySQL's client, a text that may have a password is not kept. */
+const SECRET = /identified|password/i;
 const EXPLAINABLE = /^[\s(]*(select|with|table|insert|replace|update|delete)\b/i;
 
 const quoted = (name) => `\`${name.replaceAll("`", "``")}\``;
@@ -43,9 +54,10 @@ export default function sql(query) {
       case "replication": return replication(resultsOf);
       default: return schemas(database, name);
     }
-  });
+  }, { isLive: LIVE.includes(part) });
+  const parts = Object.entries(PARTS).filter(([name]) => !OF_THE_SERVER.includes(name) || mayIn("sql", "process"));
   return h("div", {}, heading("SQL", part !== "console" && lookAgain(body.again)),
-    tabs("SQL", PARTS, part, (part) => address("sql", { part, database })), body);
+    tabs("SQL", Object.fromEntries(parts), part, (part) => address("sql", { part, database })), body);
 }
 
 sql.search = {
@@ -59,11 +71,11 @@ sql.search = {
 };
 
 /** Runs statements in a session of their own. */
-const send = (text, database) => call("/v1/sql", { sql: text, database: database || null });
+const send = (text, database, signal) => call("/v1/sql", { sql: text, database: database || null }, "POST", { signal });
 
-async function resultsOf(text, database) {
-  const answer = await send(text, database);
-  if (answer.error) throw new Error(answer.error.message);
+async function resultsOf(text, database, signal) {
+  const answer = await send(text, database, signal);
+  if (answer.error) throw new Refused(DENIED.includes(answer.error.code) ? 403 : 400, answer.error.message);
   return answer.results;
 }
 
@@ -88,23 +100,48 @@ async function schemas(database, name) {
     return [path, listing(["name", "type"], rows, { noun: "table", text, row })];
   }
   const [definition] = await resultsOf(`SHOW CREATE TABLE ${quoted(name)}`, database);
-  const first = await send(`SELECT * FROM ${quoted(name)} LIMIT 20`, database);
-  return [path, h("pre", {}, definition.rows[0][1]), h("h2", {}, "First rows"), ...shown(first)];
+  const first = await resultsOf(`SELECT * FROM ${quoted(name)} LIMIT 20`, database).then((results) => shown({ results }), trouble);
+  return [path, h("pre", {}, definition.rows[0][1]), h("h2", {}, "First rows"), first];
 }
 
 function consoleOf(database) {
-  const text = h("textarea", { rows: 6, class: "large", required: true, spellcheck: "false", "aria-label": "Statements" });
-  const name = h("input", { value: database, placeholder: "database", "aria-label": "Database" });
-  const [output, run] = [h("div", { role: "status" }), h("button", { class: "main" }, "Run")];
-  const explain = h("button", { type: "button", onclick: async () => output.replaceChildren(await planOf(text.value, name.value)) }, "Explain");
-  const onsubmit = async (event) => {
-    event.preventDefault();
-    run.disabled = true;
-    output.replaceChildren(...await send(text.value, name.value).then(shown, (error) => [trouble(error)]));
-    run.disabled = false;
+  const saved = kept("sql") ?? { text: "", database: "", history: [] };
+  const text = h("textarea", { rows: 6, class: "large", required: true, spellcheck: "false", "aria-label": "Statements" }, saved.text);
+  const name = h("input", { value: database || saved.database, placeholder: "database", "aria-label": "Database" });
+  const [output, earlier] = [h("div", { role: "status" }), h("div", { class: "sql-history" })];
+  const save = () => keep("sql", { text: SECRET.test(text.value) ? "" : text.value, database: name.value, history: saved.history });
+  name.addEventListener("input", () => remember({ database: name.value }));
+  const recall = (entry) => h("li", {}, h("button", { type: "button", class: "mono", onclick: () => {
+    [text.value, name.value] = [entry.text, entry.database];
+    name.dispatchEvent(new Event("input", { bubbles: true }));
+    text.focus();
+  } }, abridged(entry.text)));
+  const drawHistory = () => earlier.replaceChildren(...(saved.history.length > 0 ? [h("h2", {}, "History"), h("ol", {}, saved.history.map(recall))] : []));
+
+  const [run, explain, stop] = [h("button", { class: "main" }, "Run"), h("button", { type: "button" }, "Explain"), h("button", { type: "button", hidden: true }, "Stop")];
+  // A statement may take any time. The server ends it when its request is aborted.
+  const perform = async (work) => {
+    const request = new AbortController();
+    const setBusy = (isBusy) => ([run.disabled, explain.disabled, stop.hidden] = [isBusy, isBusy, !isBusy]);
+    const stopped = note("Stopped. What had been committed by then stays.");
+    stop.onclick = () => request.abort();
+    setBusy(true);
+    output.replaceChildren(note("Running…"));
+    output.replaceChildren(...await work(request.signal).catch((error) => [request.signal.aborted ? stopped : trouble(error)]));
+    setBusy(false);
   };
+  explain.addEventListener("click", () => perform(async (signal) => [await planOf(text.value, name.value, signal)]));
+  const onsubmit = (event) => {
+    event.preventDefault();
+    const entry = { text: text.value, database: name.value };
+    if (!SECRET.test(entry.text)) saved.history = [entry, ...saved.history.filter((it) => it.text !== entry.text)].slice(0, HISTORY_MAX);
+    save();
+    drawHistory();
+    perform(async (signal) => shown(await send(entry.text, entry.database, signal)));
+  };
+  drawHistory();
   const hint = h("span", { class: "faint" }, "Each run is one session. A transaction that it leaves open is rolled back.");
-  return [h("form", { onsubmit, class: "sql-console" }, text, h("div", { class: "row" }, name, run, explain, hint)), output];
+  return [h("form", { onsubmit, oninput: save, class: "sql-console" }, text, h("div", { class: "row" }, name, run, explain, stop, hint)), output, earlier];
 }
 
 /** The elements for the results of an answer, and for its error. */
@@ -112,7 +149,7 @@ function shown({ results, error }) {
   const cell = (value) => (value === null ? h("span", { class: "faint" }, "NULL") : { data: value });
   const elements = results.flatMap((result) => [
     result.columns
-      ? paged(result.columns.map((column) => column.name), result.rows.map((row) => row.map(cell)))
+      ? paged(result.columns.map((column) => column.name), result.rows.map((row) => row.map(cell)), null)
       : h("p", {}, `OK, affected rows: ${result.affected_rows}`),
     ...result.warnings.map(warningOf),
   ]);
@@ -120,14 +157,10 @@ function shown({ results, error }) {
 }
 
 /** The plan of one statement. PREPARE refuses a second one, so no text can make this run anything. */
-async function planOf(text, database) {
-  try {
-    if (!EXPLAINABLE.test(text)) throw new Error("Only a query, INSERT, REPLACE, UPDATE or DELETE has a plan.");
-    const results = await resultsOf(`SET @text = ${literal(`EXPLAIN FORMAT=TREE ${text}`)}; PREPARE plan FROM @text; EXECUTE plan`, database);
-    return h("pre", {}, results.at(-1).rows[0][0]);
-  } catch (error) {
-    return trouble(error);
-  }
+async function planOf(text, database, signal) {
+  if (!EXPLAINABLE.test(text)) throw new Error("Only a query, INSERT, REPLACE, UPDATE or DELETE has a plan.");
+  const results = await resultsOf(`SET @text = ${literal(`EXPLAIN FORMAT=TREE ${text}`)}; PREPARE plan FROM @text; EXECUTE plan`, database, signal);
+  return h("pre", {}, results.at(-1).rows[0][0]);
 }
 
 async function statements(query) {
@@ -156,7 +189,7 @@ async function statement(digest, database) {
   const it = found.find((row) => (row.SCHEMA_NAME ?? "") === database);
   if (!it) return [warnings, note("No node remembers this statement.")];
   const [sample, plan] = [it.QUERY_SAMPLE_TEXT ?? "", h("div", { role: "status" })];
-  const explain = async () => plan.replaceChildren(await planOf(sample, database));
+  const explain = async () => plan.replaceChildren(await planOf(sample, database).catch(trouble));
   return [
     warnings,
     h("p", { class: "data" }, it.DIGEST_TEXT),

@@ -3,6 +3,9 @@
 //! A request is a session of its own, unless it asks to keep that. A kept session stays on its node
 //! until it has been idle for a while. JSON can carry only text, so a second route takes the bytes
 //! that a MySQL client would send.
+//!
+//! A request that is killed, or whose client goes away, ends its session as `KILL` does: the running
+//! statement is interrupted, and the later ones do not begin.
 
 use crate::access::Access;
 use crate::engine::Engine;
@@ -18,7 +21,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use bytes::Bytes;
 use handle::locked;
-use kit::resources::{Client, Interrupt};
+use kit::resources::{Client, Interrupt, Line};
 use kit::{Caller, Connection, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -71,6 +74,13 @@ struct Request {
 struct Place {
     database: Option<String>,
     session: Option<String>,
+}
+
+/// The HTTP request, as the task that runs its statements knows it.
+struct Origin {
+    line: Line,
+    /// Completes when the request has ended.
+    ended: oneshot::Receiver<()>,
 }
 
 /// What a request runs.
@@ -129,8 +139,10 @@ async fn run_bytes(
 async fn run(api: Api, visitor: Visitor, place: Place, sql: Statements, keep: bool) -> Response {
     // A statement must not be dropped when its client goes away, so it runs as a task.
     let database = api.engine.store.database().clone();
+    let (_alive, ended) = oneshot::channel();
+    let origin = Origin { line: Line::current(), ended };
     // The future is large, and `spawn` would copy it several times.
-    let answer = Box::pin(async move { api.answer(visitor, place, sql, keep).await });
+    let answer = Box::pin(async move { api.answer(visitor, origin, place, sql, keep).await });
     match database.spawn(answer).await {
         Ok(answer) => Json(answer).into_response(),
         Err(error) => {
@@ -177,6 +189,7 @@ impl Api {
     async fn answer(
         &self,
         (caller, connection): Visitor,
+        origin: Origin,
         place: Place,
         sql: Statements,
         keep: bool,
@@ -185,6 +198,27 @@ impl Api {
         let client = connection.client;
         let mut session = self.session(caller, client.clone(), place.session.as_deref()).await?;
         session.memory.move_to(client);
+        origin.line.show_session(&session.memory.account);
+        let process = Arc::clone(&session.process);
+        let kill = async {
+            let _ = origin.ended.await;
+            process.kill(false);
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            never = kill => never,
+            answer = self.run_script(session, place, sql, keep) => answer,
+        }
+    }
+
+    async fn run_script(
+        &self,
+        mut session: Session,
+        place: Place,
+        sql: Statements,
+        keep: bool,
+    ) -> Result<Value> {
         let mut answer_charge = session.memory.account.charge();
         if let Some(database) = &place.database {
             session.use_database(database).await?;
@@ -203,6 +237,11 @@ impl Api {
             let Some(text) = script.next_within(account, (charset, variables.mode), decode) else {
                 break;
             };
+            // Some statements, such as SELECT SLEEP(9), succeed although they are killed.
+            if session.process.is_killed() {
+                error = Some(error_json(&Error::interrupted()));
+                break;
+            }
             let mut result = Collected::with_limit(room);
             let failure = execution::collect(&mut session, &text, &mut result).await.err();
             if failure.is_none() || !result.earlier.is_empty() {

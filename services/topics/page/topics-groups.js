@@ -2,11 +2,11 @@
 
 import { button, form, quoted } from "./action.js";
 import { call } from "./api.js";
-import { h, label, line, paged } from "./dom.js";
+import { h, label, line } from "./dom.js";
 import { short } from "./format.js";
 import { chartOverTime, groupPath, leave, link, positionField, timeOf, title } from "./topics-api.js";
 import { lookAgain, view } from "./view.js";
-import { choice, heading, listing, note } from "./widgets.js";
+import { choice, heading, listing, note, paged } from "./widgets.js";
 
 const TARGETS = { earliest: "The earliest record", latest: "The end", offset: "An offset", time: "A time" };
 

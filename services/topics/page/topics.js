@@ -2,13 +2,13 @@
 
 import { button, form, quoted } from "./action.js";
 import { call } from "./api.js";
-import { h, label, paged, table } from "./dom.js";
+import { h, label, table } from "./dom.js";
 import { perSecond, short, size } from "./format.js";
 import { chartOverTime, leave, link, title, topicPath } from "./topics-api.js";
 import { group, groupList } from "./topics-groups.js";
 import { producer, records } from "./topics-records.js";
 import { lookAgain, view } from "./view.js";
-import { address, facts, heading, listing, note, tabs } from "./widgets.js";
+import { address, facts, heading, listing, note, paged, tabs } from "./widgets.js";
 
 const PARTS = { "": "Records", produce: "Produce", partitions: "Partitions", groups: "Consumer groups", configuration: "Configuration" };
 /** The sizes of a page of topics are measured once the filter has rested for so long. */

@@ -86,6 +86,7 @@ pub const SERVICE: Service = Service {
             ("topics.js", include_str!("../page/topics.js")),
             ("topics-api.js", include_str!("../page/topics-api.js")),
             ("topics-groups.js", include_str!("../page/topics-groups.js")),
+            ("topics-reader.js", include_str!("../page/topics-reader.js")),
             ("topics-records.js", include_str!("../page/topics-records.js")),
         ],
     }),

@@ -216,7 +216,8 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
     }
     let options = args.connect.options()?;
     let mut client = Client::new(options.clone());
-    let head = head(&mut client)?;
+    let (began_ms, head) = (now_ms(), head(&mut client)?);
+    let conclude = |saved: keys::Saved| saved.whole().map(|()| note_time(&options, began_ms));
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {
             return Err(Failed::new(
@@ -236,7 +237,7 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         let output = Output::begin(stdout, false, secret.as_ref(), &head).map_err(written)?;
         let (totals, _, saved) = save(args, hooks, &options, output)?;
         say(&told(totals));
-        return saved.whole();
+        return conclude(saved);
     }
     replaceable(&args.file)?;
     let mut partial = args.file.clone().into_os_string();
@@ -258,7 +259,16 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         .and_then(|()| File::open(folder).map_or(Ok(()), |folder| folder.sync_all()))
         .map_err(|error| Failed::file("write", &args.file, &error))?;
     put(&format!("{}: {}, {} bytes", args.file.display(), told(totals), bytes))?;
-    saved.whole()
+    conclude(saved)
+}
+
+/// Tells the cluster of a complete backup, for `underpin status`. The backup is good without that.
+fn note_time(options: &Options, began_ms: u64) {
+    let set = Command::repeatable(["SET", "backup", &began_ms.to_string()]);
+    let noted = buckets::open_own(options).and_then(|mut it| it.call(&set).map_err(Failed::call));
+    if let Err(failed) = noted {
+        say(&format!("note: `underpin status` will not show this backup: {}", failed.what));
+    }
 }
 
 /// A file that is not whole yet; it goes if it never is.

@@ -11,11 +11,16 @@ const LINK: &str = "[connection options](#connection-options)";
 pub fn markdown(grammar: Command) -> String {
     let mut grammar = grammar.disable_help_subcommand(true);
     grammar.build();
-    let mut page = String::from("| command | purpose |\n| --- | --- |\n");
-    for noun in visible(&grammar) {
-        let about = noun.get_about().map(ToString::to_string).unwrap_or_default();
-        page += &format!("| [`{0}`](#underpin-{0}) | {1} |\n", noun.get_name(), cell(&about));
+    let (groups, mut tables) = (crate::help::groups(&grammar), Vec::new());
+    for (title, nouns) in &groups {
+        let mut table = format!("**{title}**\n\n| command | purpose |\n| --- | --- |\n");
+        for noun in nouns {
+            let about = noun.get_about().map(ToString::to_string).unwrap_or_default();
+            table += &format!("| [`{0}`](#underpin-{0}) | {1} |\n", noun.get_name(), cell(&about));
+        }
+        tables.push(table);
     }
+    let mut page = tables.join("\n");
     if let Some(conventions) = grammar.get_after_help() {
         page += &format!("\n## Output and exit codes\n\n```text\n{conventions}\n```\n");
     }

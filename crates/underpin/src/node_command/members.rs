@@ -142,9 +142,9 @@ fn empty(client: &mut Client, node: u64) -> Done {
             told = true;
             say(
                 "nothing has changed for a while. Its voting replicas can move only to nodes that \
-                 are up and have caught up, which `underpin status` shows. If it was lost with a \
-                 shard's only voting replica, see `underpin recover`. Ctrl-C stops the waiting, \
-                 not the draining",
+                 are up and have caught up, which `underpin status --details` shows. If it was \
+                 lost with a shard's only voting replica, see `underpin recover`. Ctrl-C stops \
+                 the waiting, not the draining",
             );
         }
         std::thread::sleep(Duration::from_millis(200));

@@ -1,5 +1,5 @@
-//! `GET /v1/overview`: the load of the whole cluster and of its [`services`], with disk use, keys and
-//! hot shards.
+//! `GET /v1/overview`: the load of the whole cluster and of its [`services`], with disk use, keys,
+//! caches and hot shards.
 //!
 //! The node that is asked collects a [`report`] from every live node, over the calls between services,
 //! and adds their [`series`] up. Nothing is sent between nodes while nobody asks. A node that does not
@@ -85,6 +85,18 @@ pub(crate) async fn overview(
         collect(&site, live.collect(), now.saturating_sub(after), step_ms),
         usage::key_counts(node, status.nodes.len() as u32),
     );
+    // Each node knows the size of a cache's shards that it leads.
+    let cache = |cache: &api::CacheStatus| {
+        let parts = reports.values().filter_map(|it| it["cache_bytes"][&cache.name].as_u64());
+        json!({
+            "bucket": cache.bucket.0,
+            "name": cache.name,
+            "limit_bytes": cache.limit.bytes,
+            "policy": cache.limit.policy.name(),
+            "used_bytes": parts.sum::<u64>(),
+        })
+    };
+    let caches = Vec::from_iter(status.caches.iter().map(cache));
     let (mut sums, mut hot, mut nodes) = (BTreeMap::<u64, Point>::new(), Vec::new(), Vec::new());
     for member in &status.nodes {
         let report = reports.remove(&member.node.0).unwrap_or_default();
@@ -98,6 +110,9 @@ pub(crate) async fn overview(
             "leads": report["leads"],
             "disk": report["disk"],
             "disk_full": report["disk_full"],
+            "evicted_keys": report["evicted_keys"],
+            "http_port": report["http_port"],
+            "https_port": report["https_port"],
         }));
     }
     // The newest step is left out until every node has had the time for its first sample.
@@ -110,6 +125,7 @@ pub(crate) async fn overview(
         "step_ms": step_ms,
         "series": points.map(|point| point.describe(step_ms)).collect::<Vec<_>>(),
         "keys": keys.collect::<Vec<_>>(),
+        "caches": caches,
         "hot_shards": hottest(hot),
     })))
 }

@@ -13,17 +13,22 @@ use std::collections::BTreeMap;
 use std::sync::PoisonError;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
 
 /// The rates of shards are taken over at least this time, and at most the next.
 const WINDOW_MIN: Duration = Duration::from_millis(1_500);
 const WINDOW_MAX: Duration = Duration::from_secs(60);
 /// The disk is measured at most this often, and less often if that takes long.
 const DISK_REUSE_MIN: Duration = Duration::from_secs(10);
+/// How long a report waits for a measurement of the disk that it has started.
+const DISK_WAIT: Duration = Duration::from_millis(500);
 
 /// One node's recent load.
 pub(crate) struct Reporter {
     node: Cluster,
     services: Registry,
+    /// Those of HTTP and HTTPS.
+    ports: (Option<u16>, Option<u16>),
     state: Mutex<State>,
 }
 
@@ -39,9 +44,13 @@ struct State {
 }
 
 impl Reporter {
-    pub fn new(node: Cluster, services: Registry) -> Arc<Reporter> {
+    pub fn new(
+        node: Cluster,
+        services: Registry,
+        ports: (Option<u16>, Option<u16>),
+    ) -> Arc<Reporter> {
         let state = State { series: STEPS_MS.map(Series::new).into(), ..State::default() };
-        Arc::new(Reporter { node, services, state: Mutex::new(state) })
+        Arc::new(Reporter { node, services, ports, state: Mutex::new(state) })
     }
 
     /// Takes a sample at every multiple of the step on the wall clock, for as long as it is polled.
@@ -61,12 +70,16 @@ impl Reporter {
 
     /// The report, with the points of the last `span_ms` in steps of `step_ms`.
     pub(super) async fn report(self: &Arc<Self>, span_ms: u64, step_ms: u64) -> Value {
-        self.measure_disk();
+        if let Some(measuring) = self.measure_disk() {
+            drop(tokio::time::timeout(DISK_WAIT, measuring).await);
+        }
         let status = self.node.status(ANSWER_MAX).await;
         let mut state = self.state();
         let leads = status.as_ref().map(|status| state.note_commits(status));
         let series = state.series.iter().filter(|series| series.step_ms == step_ms);
         let points = series.flat_map(|series| series.last(span_ms));
+        let caches = status.iter().flat_map(|status| &status.caches);
+        let cache_bytes = caches.map(|cache| (cache.name.clone(), json!(cache.used_bytes)));
         json!({
             "now_ms": now_ms(),
             "step_ms": step_ms,
@@ -75,25 +88,29 @@ impl Reporter {
             "leads": leads,
             "hot_shards": state.hot_shards,
             "disk": state.disk,
-            "disk_full": status.map(|status| status.disk_full),
+            "disk_full": status.as_ref().map(|status| status.disk_full),
+            "cache_bytes": Value::from_iter(cache_bytes),
+            "evicted_keys": status.as_ref().map(|status| status.evicted_keys),
+            "http_port": self.ports.0,
+            "https_port": self.ports.1,
         })
     }
 
-    /// Walks the data directory in the background if that is due. A later report has the result.
-    fn measure_disk(self: &Arc<Self>) {
+    /// Walks the data directory in the background if that is due.
+    fn measure_disk(self: &Arc<Self>) -> Option<JoinHandle<()>> {
         let (started, reporter, mut state) = (Instant::now(), Arc::clone(self), self.state());
         if state.disk_due.is_some_and(|due| started < due) {
-            return;
+            return None;
         }
         state.disk_due = Some(started + WINDOW_MAX);
-        tokio::spawn(async move {
+        Some(tokio::spawn(async move {
             let disk = usage::disk_space(&reporter.node).await.map(|space| {
                 json!({ "used_bytes": space.used, "free_bytes": space.free, "size_bytes": space.size })
             });
             let mut state = reporter.state();
             state.disk = disk.unwrap_or_default();
             state.disk_due = Some(started + DISK_REUSE_MIN.max(started.elapsed() * 100));
-        });
+        }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -48,6 +48,8 @@ struct Raft {
     target: Node,
     waiting_for: Option<String>,
     results: Vec<(String, Tone)>,
+    /// Whether no running server reaches a majority.
+    lacks_majority: bool,
 }
 
 impl Raft {
@@ -72,6 +74,8 @@ impl Scene for Raft {
     type Event = Event;
     const DURATION: Ms = 4_600;
     const STORY: &[Ms] = &[1_500, 3_300];
+    const LEGEND: &[(&str, Tone)] =
+        &[("known to be committed", Tone::Good), ("not known to be committed", Tone::Warn)];
 
     fn places(&self) -> Vec<Place> {
         vec![
@@ -162,6 +166,21 @@ impl Scene for Raft {
         if net.me != CLIENT {
             self.owed[net.me].clear();
             self.group.restart(net);
+        }
+    }
+
+    fn explain_fault(&mut self, net: &mut Net<Event>) {
+        let running = || (0..SERVERS).filter(|node| net.is_up(*node));
+        let reach =
+            |a: Node| running().filter(|b| !net.cuts.contains(&(a.min(*b), a.max(*b)))).count();
+        let lacks_majority = running().all(|node| reach(node) <= SERVERS / 2);
+        match (std::mem::replace(&mut self.lacks_majority, lacks_majority), lacks_majority) {
+            (false, true) => net.tell(
+                "The majority is gone: no server reaches three of the five, so no leader can be \
+                 elected and no write can be committed.",
+            ),
+            (true, false) => net.tell("A majority can work together again."),
+            _ => {}
         }
     }
 

@@ -72,8 +72,10 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     let database = database.into();
     let mut shell = Shell { remote, json, extra_time, database, session, quoting, is_uncommitted };
     if let Some(statements) = statements {
-        if statements == "switchover" {
-            let body = json!({"sql": import::accepting(&statements, accept_uncertain)});
+        // These take as long as they need, since a timeout would end them halfway.
+        if statements == "switchover" || statements == "promote" {
+            let statement = if statements == "promote" { "PROMOTE REPLICA" } else { &statements };
+            let body = json!({"sql": import::accepting(statement, accept_uncertain)});
             let answer = remote.session()?.json(
                 "POST",
                 "/v1/sql",
@@ -82,9 +84,12 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
             )?;
             return shell.show(&answer.json()?);
         }
-        let statements = if statements == "promote" { "PROMOTE REPLICA" } else { &statements };
         let body = json!({"sql": statements, "database": shell.database});
-        return shell.show(&remote.http("POST", "/v1/sql", Some(&body))?.json()?);
+        let answer = remote.http("POST", "/v1/sql", Some(&body)).map_err(|failed| {
+            let note = "an unfinished statement ends with its request; more time: --timeout";
+            if failed.exit == Exit::Unknown { failed.line("note", note) } else { failed }
+        })?;
+        return shell.show(&answer.json()?);
     }
     let result = if io::stdin().is_terminal() {
         shell.converse()

@@ -1,26 +1,13 @@
 //! The part of `underpin status` that shows the availability of the cluster and of its services.
 
-use crate::status::{duration, list, word};
+use super::{duration, list, word};
 use crate::table::Table;
-use client::Options;
-use cmdline::session::Session;
-use kit::cli::Session as _;
 use serde_json::Value;
-use std::time::Duration;
 
-/// The status must not wait long for an HTTP port that cannot be reached.
-const TIMEOUT: Duration = Duration::from_secs(2);
 const OUTAGES_SHOWN: usize = 5;
 
-/// Gets JSON from a node's HTTP port, unless that is out of reach or refuses.
-pub fn asker(options: Options, endpoint: &str) -> impl Fn(&str) -> Option<Value> + use<> {
-    let options = Options { endpoints: vec![endpoint.into()], timeout: TIMEOUT, ..options };
-    let session = Session::new(options);
-    move |path| session.json("GET", path, None, Duration::ZERO).ok()?.json().ok()
-}
-
-/// The windows and the newest outages. Shares are rounded down, so that no outage disappears.
-pub fn text(report: &Value) -> String {
+/// The windows, the newest outages and the roles.
+pub fn history(report: &Value) -> String {
     let time = |ms: &Value| duration(ms.as_u64().unwrap_or_default());
     let mut windows = Table::new(["LAST", "AVAILABILITY", "NINES", "UNAVAILABLE", "OBSERVED"]);
     for window in list(&report["windows"]) {
@@ -40,22 +27,26 @@ pub fn text(report: &Value) -> String {
         let end = if outage["ongoing"] == true { " so far" } else { "" };
         outages.row([format!("{} ago", duration(ago)), time(&outage["duration_ms"]) + end]);
     }
-    let tables = [windows, outages, services(report), failures(report), roles(report)];
+    let tables = [windows, outages, roles(report)];
     Vec::from_iter(tables.iter().filter(|table| !table.is_empty()).map(Table::text)).join("\n")
 }
 
-fn services(report: &Value) -> Table {
+/// The health of each service. The cluster's own probes are those of the keys.
+pub fn services(report: &Value, has_quorum: bool) -> Table {
     let mut table = Table::new(["SERVICE", "HEALTH", "HOUR", "DAY", "MONTH", "OUTAGES"]);
-    for service in list(&report["services"]) {
+    let keys = ("keys".to_owned(), if has_quorum { "up" } else { "down" }.to_owned(), report);
+    let others = list(&report["services"]).iter();
+    let others = others.map(|it| (word(&it["service"]), word(&it["health"]), it));
+    for (name, health, service) in std::iter::once(keys).chain(others) {
         let share = |window: usize| percent(&service["windows"][window]);
-        let (name, health) = (word(&service["service"]), word(&service["health"]));
-        let outages = list(&service["outages"]).len().to_string();
+        let outages = service["outages"].as_array().map_or("-".into(), |it| it.len().to_string());
         table.row([name, health, share(0), share(1), share(2), outages]);
     }
     table
 }
 
-fn failures(report: &Value) -> Table {
+/// The probes that fail.
+pub fn failures(report: &Value) -> Table {
     let mut table = Table::new(["SERVICE", "FAILS ON", "REASON"]);
     for service in list(&report["services"]) {
         for it in list(&service["failing"]) {
@@ -73,6 +64,7 @@ fn roles(report: &Value) -> Table {
     table
 }
 
+/// Shares are rounded down, so that no outage disappears.
 fn percent(window: &Value) -> String {
     let share = window["availability"].as_f64();
     share.map_or("-".into(), |share| format!("{} %", (share * 1e6).floor() / 1e4))
