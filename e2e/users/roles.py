@@ -62,6 +62,9 @@ NEWER_WRITES = "hexpire hexpireat hpersist hpexpire hpexpireat hsetex hgetdel hg
 
 def allowed(role: Role, command: Command, start: str, redis: Resp) -> bool:
     name = command.name
+    # Sentinel clients need these to find the nodes, so every user has them.
+    if name in ("role", "sentinel") or command.words(start) == ["unsubscribe"]:
+        return True
     if not role.runs(*command.categories) and name not in WRAPPERS:
         return False
     if name.startswith("lock."):

@@ -57,6 +57,8 @@ const account = (name) => view(async (then) => {
   const found = await api.redis(["ACL", "GETUSER", name]);
   if (!found) return note(`There is no user ${line(name)}.`);
   const [user, given, password] = [api.named(found), grants(), passwordField({ required: true })];
+  // It tells a password manager whose password this is.
+  const owner = h("input", { hidden: true, autocomplete: "username", value: name });
   // ACL SETUSER would create a user who has been deleted meanwhile.
   const change = (rules, secret) => checked(setUser(name, rules, secret), () => exists(name), `There is no user ${line(name)}.`);
   const revoke = () => checked(setUser(name, revocation(new TextDecoder().decode(bytesOf(user.keys)).split(" "))),
@@ -71,7 +73,7 @@ const account = (name) => view(async (then) => {
     form("Add", given.nodes, () => change(given.rules), { then }), note(RULES),
     isOther(name) && button("Remove all rights", revoke, { confirm: `Take all rights from ${line(name)}, also those in services?`, then }),
     h("h2", {}, "Password"),
-    form("Replace", [label("New password", password)], () => change([], password.value),
+    form("Replace", [owner, label("New password", password)], () => change([], password.value),
       { confirm: `Replace the password of ${line(name)}? The old one stops working.`, then: replaced }),
   ];
 });

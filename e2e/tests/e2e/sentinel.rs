@@ -61,7 +61,7 @@ fn an_applications_user_sees_roles_and_events_that_agree() {
     for line in ["SENTINEL SLAVES mymaster", "PSUBSCRIBE +*"] {
         call(&mut by_pattern, line);
     }
-    assert_eq!(resp::reply(addresses[0], &["PUBLISH", "orders", "1"]).number(), Some(0));
+    assert_eq!(resp::ask_patiently(addresses[0], &["PUBLISH", "orders", "1"]).number(), Some(0));
     resp::reply(addresses[old], &GET_MASTER);
     resp::ask_patiently(addresses[old], &["UNDERPIN.NODE", "DRAIN", &(old + 1).to_string()]);
     let next = |conn: &mut Conn| {

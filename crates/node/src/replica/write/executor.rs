@@ -143,7 +143,9 @@ fn run(
 ) -> Result<Executed, Vec<Bytes>> {
     let recent = (&data.history, &data.fetches.listings);
     let mut view = View::new(&data.descriptor, recent, (engine, collections), Some(lead)).at(stamp);
-    (view.caches, view.is_disk_full) = (Some(&data.caches), data.is_disk_full);
+    view.caches = Some(&data.caches);
+    // A session would keep the refusal as the answer to every retry. Its request was admitted with room.
+    view.is_disk_full = data.is_disk_full && !matches!(command, Command::Once { .. });
     let mut changes = Changes::new();
     let reply = data.machine.apply(stamp, command, &view, &mut changes);
     let logged = match command.is_computed() {
