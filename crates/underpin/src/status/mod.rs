@@ -46,29 +46,27 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Carries it out.
 pub fn run(args: &Args) -> Done {
     let mut client = args.connect.client(0)?;
-    let started = Instant::now();
-    let mut status = loop {
-        let status = ask(&mut client)?;
-        // Without a majority of the nodes there is nothing to wait for.
-        if leaderless(&status).is_empty() || !majority(&status) || started.elapsed() > ELECTION_MAX
-        {
-            break status;
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    };
+    // This finds a node, and keeps an election out of the problems.
+    after_elections(&mut client)?;
     let ask = asker(args.connect.options(0)?, client.endpoint());
-    if let Some(mut brief) = ask(&format!("/v1/status?brief&after={}", u64::MAX)) {
+    let brief = ask(&format!("/v1/status?brief&after={}", u64::MAX));
+    let more = |path: &str| brief.as_ref().and_then(|_| ask(path));
+    let for_table = |path: &str| (args.output == Output::Table).then(|| more(path))?;
+    let availability = more("/v1/availability");
+    let overview = for_table(&format!("/v1/overview?after={}", u64::MAX)).unwrap_or_default();
+    let backups = for_table("/v1/backups");
+    // Those answers wait for nodes that have just failed, so the verdict needs a newer status.
+    let mut status = after_elections(&mut client)?;
+    if let Some(mut brief) = brief {
         status["problems"] = brief["problems"].take();
-        if let Some(report) = ask("/v1/availability") {
-            status["availability"] = report;
-        }
+    }
+    if let Some(report) = availability {
+        status["availability"] = report;
     }
     match args.output {
         Output::Json => put(&status.to_string())?,
         Output::Table => {
-            let more = |path: &str| status.get("problems").and_then(|_| ask(path));
-            let overview = more(&format!("/v1/overview?after={}", u64::MAX)).unwrap_or_default();
-            let mut text = summary::text(&status, &overview, more("/v1/backups").as_ref());
+            let mut text = summary::text(&status, &overview, backups.as_ref());
             if args.details {
                 text += &format!("\n{}", details::text(&status));
             }
@@ -79,6 +77,20 @@ pub fn run(args: &Args) -> Done {
         Some(missing) => Err(Failed::new(Exit::Unavailable, missing)
             .help("start the nodes that are down; what was acknowledged is on their disks")),
         None => Ok(()),
+    }
+}
+
+/// A node's status, once its shards have leaders or have had the time to elect them.
+fn after_elections(client: &mut Client) -> Result<Value, Failed> {
+    let started = Instant::now();
+    loop {
+        let status = ask(client)?;
+        // Without a majority of the nodes there is nothing to wait for.
+        if leaderless(&status).is_empty() || !majority(&status) || started.elapsed() > ELECTION_MAX
+        {
+            return Ok(status);
+        }
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 
