@@ -53,7 +53,7 @@ impl Reply {
 
     /// In an array of names and values by turns, the value of a name.
     pub fn field(&self, name: &str) -> Option<&Reply> {
-        let pair = self.items().chunks_exact(2).find(|pair| pair[0].text() == name)?;
+        let pair = self.items().as_chunks::<2>().0.iter().find(|pair| pair[0].text() == name)?;
         Some(&pair[1])
     }
 }

@@ -54,16 +54,17 @@ const CLIENTS: &[&str] = &[
     "Flask-Session==0.8.0",
 ];
 
-/// Those for Node.js. node-redis 4 is the one that reads cursors as numbers.
+/// Those for Node.js. Two are old on purpose: node-redis 4 reads cursors as numbers, and connect-redis 8
+/// is the last that works with ioredis, which resends commands after a failover.
 const NODE_CLIENTS: &[&str] = &[
-    "eslint@9.39.1",
-    "@eslint/js@9.39.1",
-    "globals@17.15.1",
+    "eslint@10.17.0",
+    "@eslint/js@10.0.1",
+    "globals@17.16.0",
     "@grpc/grpc-js@1.14.7",
     "@grpc/proto-loader@0.8.1",
     "redis@4.7.1",
     "rocketmq-client-nodejs@1.0.8",
-    "ioredis@5.11.1",
+    "ioredis@6.2.0",
     "kafkajs@2.2.4",
     "mysql2@3.27.0",
     "knex@3.3.0",
@@ -109,7 +110,6 @@ const JAVA: &[Package] = &[
 ];
 
 const PYTHON: Package = ("python3", &["-c", "import venv, ensurepip"], "python3-venv");
-const NPM: Package = ("npm", &["--version"], "npm");
 
 /// Where the tests find what they need.
 #[derive(Clone, Debug)]
@@ -140,7 +140,7 @@ impl TestTools {
 
 /// Finds or installs everything, or says what is missing and how to get it.
 pub fn prepare() -> Result<TestTools, String> {
-    need_all(&[PROGRAMS, DATABASES, JAVA, &[PYTHON, NPM]].concat())?;
+    need_all(&[PROGRAMS, DATABASES, JAVA, &[PYTHON]].concat())?;
     Ok(TestTools {
         underpin: target().join("debug/underpin"),
         redis_server: "redis-server".into(),
@@ -210,9 +210,17 @@ pub fn python() -> Result<PathBuf, String> {
     }
 }
 
+/// Debian's package of Node.js is too old for the clients and the linter, so it is not installed here.
+pub fn need_node() -> Result<(), String> {
+    let is_recent = works("node", &["-e", "assert(parseInt(process.versions.node) >= 26)"]);
+    let advice =
+        "Node.js 26 or later with npm is needed, and PATH has none; install it from nodejs.org";
+    (is_recent && works("npm", &["--version"])).then_some(()).ok_or_else(|| advice.into())
+}
+
 /// The client libraries for Node.js, installed on first use.
 pub fn node_modules() -> Result<PathBuf, String> {
-    need_all(&[NPM])?;
+    need_node()?;
     let folder = target().join("e2e-node");
     let place = folder.to_string_lossy();
     let words = ["install", "--prefer-offline", "--no-audit", "--save-exact", "--prefix", &place];

@@ -21,7 +21,7 @@ const PYTEST: [&str; 6] = [
 ];
 
 const JOBS_IN_PYTHON: [&str; 3] = ["celery[redis]==5.7.0", "rq==3.1.0", "redlock-py==1.0.8"];
-const JOBS_IN_NODE: [&str; 2] = ["bullmq@6.7.12", "ioredis@5.11.1"];
+const JOBS_IN_NODE: [&str; 2] = ["bullmq@6.9.14", "ioredis@6.2.0"];
 
 /// What tells the tests where everything is.
 type Variables = Vec<(&'static str, OsString)>;
@@ -49,7 +49,7 @@ pub fn own_tests() -> ExitCode {
 pub fn jobs() -> ExitCode {
     run_tests("jobs::", || {
         need("sidekiq", &["--version"], "ruby-sidekiq")?;
-        need("npm", &["--version"], "npm")?;
+        crate::e2e::need_node()?;
         let folder = target().join("jobs");
         let python = environment(&folder)?;
         install(&python, &JOBS_IN_PYTHON)?;

@@ -253,7 +253,7 @@ impl Charge {
                 (counted(before + bytes) == counted(before)).then_some(before + bytes)
             };
             let payer = request.payer();
-            if payer.charged_bytes.fetch_update(Relaxed, Relaxed, within_step).is_err() {
+            if payer.charged_bytes.try_update(Relaxed, Relaxed, within_step).is_err() {
                 if request.interruption().is_some() {
                     return Err(Shortage::Always);
                 }

@@ -38,7 +38,8 @@ impl Client {
     pub fn delay_stop(&self) -> Option<StopGuard> {
         // Counting first makes sure that a stop either sees the guard or prevents it.
         self.stop().guards.fetch_add(1, SeqCst);
-        Some(StopGuard(self.clone())).filter(|_| !self.stop().has_begun.load(SeqCst))
+        let guard = StopGuard(self.clone());
+        (!self.stop().has_begun.load(SeqCst)).then_some(guard)
     }
 
     /// Returns when a planned stop has begun. A stream can end then, so as not to delay it.

@@ -201,7 +201,7 @@ async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
     let Some(Answer::List(all)) = answers.first() else { return Vec::new() };
     let number = |bucket: &Answer| {
         let Answer::Map(fields) = bucket else { return None };
-        fields.chunks_exact(2).find_map(|field| match field {
+        fields.as_chunks::<2>().0.iter().find_map(|field| match field {
             [Answer::Bytes(name), Answer::Integer(it)] if name == "number" => (*it).try_into().ok(),
             _ => None,
         })

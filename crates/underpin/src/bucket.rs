@@ -144,7 +144,7 @@ fn list(client: &mut Client) -> Done {
 /// A field of a listed bucket, as text.
 pub fn field(bucket: &Value, name: &str) -> String {
     let Value::Array(pairs) = bucket else { return String::new() };
-    let pair = pairs.chunks_exact(2).find(|pair| pair[0].text() == Some(name));
+    let pair = pairs.as_chunks::<2>().0.iter().find(|pair| pair[0].text() == Some(name));
     let value = pair.map(|pair| &pair[1]);
     let number = value.and_then(Value::integer).map(|number| number.to_string());
     number.or_else(|| value.and_then(Value::text).map(str::to_owned)).unwrap_or_default()

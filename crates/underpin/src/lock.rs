@@ -116,7 +116,7 @@ fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
             pairs.iter().find(|(key, _)| key.text() == Some(name)).map(|(_, value)| value)
         }
         Value::Array(items) => {
-            let mut pairs = items.chunks_exact(2);
+            let mut pairs = items.as_chunks::<2>().0.iter();
             pairs.find(|pair| pair[0].text() == Some(name)).map(|pair| &pair[1])
         }
         _ => None,

@@ -243,7 +243,7 @@ pub fn plan(client: &mut Client) -> Result<Vec<String>, Failed> {
 
 fn field<'a>(shard: &'a Value, name: &str) -> Option<&'a Value> {
     let Value::Array(pairs) = shard else { return None };
-    let pair = pairs.chunks_exact(2).find(|pair| pair[0].text() == Some(name));
+    let pair = pairs.as_chunks::<2>().0.iter().find(|pair| pair[0].text() == Some(name));
     pair.map(|pair| &pair[1])
 }
 

@@ -168,7 +168,7 @@ async fn all(site: &Site, client: Client, login: &Login) -> Result<Vec<Value>, R
 /// Names and values in turn, as an object.
 pub(crate) fn object(listed: &RespValue) -> Value {
     let listed = json_of(listed);
-    let pairs = listed.as_array().map_or(&[][..], Vec::as_slice).chunks_exact(2);
+    let pairs = listed.as_array().map_or(&[][..], Vec::as_slice).as_chunks::<2>().0.iter();
     let pairs =
         pairs.map(|pair| (pair[0].as_str().unwrap_or_default().to_owned(), pair[1].clone()));
     Value::Object(pairs.collect::<Map<_, _>>())

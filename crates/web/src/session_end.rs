@@ -52,7 +52,7 @@ impl Held {
         };
         let response = tokio::select! {
             biased;
-            response = answer => Some(response).filter(|_| !is_read || self.is_valid()),
+            response = answer => (!is_read || self.is_valid()).then_some(response),
             () = ended => None,
         };
         match response {

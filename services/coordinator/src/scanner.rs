@@ -30,7 +30,7 @@ const COUNT_MAX: usize = 1000;
 pub async fn run(driver: Arc<Driver>) {
     let permits = Arc::new(Semaphore::new(CONCURRENCY));
     let (mut from_ms, mut was_paused) = (0, false);
-    for pass in 0u64.. {
+    for pass in 0..=u64::MAX {
         // The jitter keeps nodes from scanning in step.
         let interval = driver.options.scan_interval;
         let share = u32::try_from(driver.db.random() % 100).unwrap_or(0);

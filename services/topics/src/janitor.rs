@@ -47,7 +47,7 @@ async fn keep_tidy(
     topics: Topics,
     (metrics, quotas): (LagMetrics, QuotaMetrics),
 ) {
-    for round in 1_u64.. {
+    for round in 1..=u64::MAX {
         context.database().sleep(PAUSE).await;
         let has_logs = context.database().list_logs(None).await.is_ok_and(|logs| !logs.is_empty());
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);

@@ -4,7 +4,7 @@ use handle::db::Version;
 use handle::db::log::Marker;
 
 pub fn record(key: &str, value: &str, timestamp_ms: i64) -> Record {
-    let value = Some(value.to_owned().into()).filter(|_| !value.is_empty());
+    let value = (!value.is_empty()).then(|| value.to_owned().into());
     Record { key: Some(key.to_owned().into()), value, timestamp_ms, ..Record::default() }
 }
 

@@ -120,7 +120,7 @@ impl World {
         let Answer::Bytes(view) = &answers[0] else { panic!("{answers:?}") };
         let view = std::str::from_utf8(view).unwrap().parse().unwrap();
         let mut seen = Seen::new();
-        for shard in answers[1..].chunks_exact(3) {
+        for shard in answers[1..].as_chunks::<3>().0 {
             let number = |at: usize| match &shard[at] {
                 Answer::Integer(number) => *number as u64,
                 other => panic!("{other:?}"),

@@ -249,7 +249,7 @@ impl CurrentPoll {
 impl PoolThread {
     fn take() -> Option<PoolThread> {
         let one_more = |threads| (threads < THREADS_MAX).then_some(threads + 1);
-        has_pool().then(|| THREADS.fetch_update(Relaxed, Relaxed, one_more))?.ok()?;
+        has_pool().then(|| THREADS.try_update(Relaxed, Relaxed, one_more))?.ok()?;
         Some(PoolThread)
     }
 }

@@ -322,7 +322,7 @@ impl World<'_> {
         if !half.is_empty() && socket.opened && self.hosts[host].life == socket.life {
             self.hit(Mark::ConnCutInRequest);
             self.hosts[host].half_request =
-                Some(half).filter(|_| self.mutant == Some(Mutant::KeepsHalfRequest));
+                (self.mutant == Some(Mutant::KeepsHalfRequest)).then_some(half);
         }
         if number == LAYER {
             self.unplug(conn);

@@ -351,7 +351,8 @@ fn write_command(args: &[Bytes], holds: Holds, versions: &mut Versions, dot: Dot
                 return Err(arity(name));
             }
             let before = hash(holds)?;
-            let pairs = rest.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone()));
+            let pairs =
+                rest.as_chunks::<2>().0.iter().map(|pair| (pair[0].clone(), pair[1].clone()));
             let pairs: BTreeMap<Bytes, Bytes> = pairs.collect();
             let new = pairs.keys().filter(|field| !before.contains_key(*field)).count();
             let parts = pairs.into_iter().map(|(field, value)| Part::Field(field, value));

@@ -126,7 +126,7 @@ pub(super) fn geoadd(on: &mut Call) -> CommandResult {
     if !places.len().is_multiple_of(3) || nx && xx {
         return Err(SYNTAX);
     }
-    for one in places.chunks_exact(3) {
+    for one in places.as_chunks::<3>().0 {
         let hash = hash_of(place(&one[0], &one[1])?, &LATITUDES);
         add.extend([hash.to_string().into(), one[2].clone()]);
     }

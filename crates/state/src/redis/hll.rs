@@ -191,13 +191,11 @@ fn tau(mut x: f64) -> f64 {
 fn murmur(bytes: &[u8], seed: u64) -> u64 {
     const M: u64 = 0xc6a4_a793_5bd1_e995;
     let mut hash = seed ^ (bytes.len() as u64).wrapping_mul(M);
-    let mut words = bytes.chunks_exact(8);
-    for word in &mut words {
-        let word = word.iter().rev().fold(0, |all, byte| all << 8 | u64::from(*byte));
-        let word = word.wrapping_mul(M);
+    let (words, rest) = bytes.as_chunks();
+    for word in words {
+        let word = u64::from_le_bytes(*word).wrapping_mul(M);
         hash = (hash ^ (word ^ word >> 47).wrapping_mul(M)).wrapping_mul(M);
     }
-    let rest = words.remainder();
     if !rest.is_empty() {
         let rest = rest.iter().rev().fold(0, |all, byte| all << 8 | u64::from(*byte));
         hash = (hash ^ rest).wrapping_mul(M);

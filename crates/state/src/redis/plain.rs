@@ -121,7 +121,12 @@ pub(super) fn mset(context: &Context, args: &[Bytes]) -> Plan {
     if args.len().is_multiple_of(2) {
         return Err(arity(context.name));
     }
-    let pairs = args[1..].chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let pairs = args[1..]
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|pair| (pair[0].clone(), pair[1].clone()))
+        .collect();
     plain(Op::SetMany { pairs, absent: context.name == "msetnx" })
 }
 

@@ -167,10 +167,10 @@ pub(super) fn zadd(on: &mut Call) -> CommandResult {
     let scores = pairs.iter().step_by(2).map(|score| double(score));
     let scores = scores.collect::<Result<Vec<_>, _>>()?;
     let mut set = on.sorted(&on.args[1])?;
-    let rated = pairs.chunks_exact(2).zip(&scores);
+    let rated = pairs.as_chunks::<2>().0.iter().zip(&scores);
     set.prefetch(on, rated, |set, on, (pair, score)| set.visit(on, &pair[1], Some(*score)))?;
     let (mut new, mut moved, mut last) = (0, 0, None);
-    for (pair, score) in pairs.chunks_exact(2).zip(scores) {
+    for (pair, score) in pairs.as_chunks::<2>().0.iter().zip(scores) {
         let (member, mut score) = (&pair[1], score);
         let before = set.score(on, member)?;
         if before.is_some() && nx || before.is_none() && xx {

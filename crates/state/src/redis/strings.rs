@@ -23,7 +23,7 @@ pub(super) fn msetex(on: &mut Call) -> CommandResult {
     for key in pairs.iter().step_by(2).filter(|_| when != When::Always) {
         holds &= on.executor.find(on.bucket, key).is_some() == (when == When::Present);
     }
-    for pair in pairs.chunks_exact(2).filter(|_| holds) {
+    for pair in pairs.as_chunks::<2>().0.iter().filter(|_| holds) {
         let (key, value) = (pair[0].clone(), pair[1].clone());
         on.executor
             .op(on.bucket, &Op::Set { key, value, expiry, when: When::Always, old: false })?;

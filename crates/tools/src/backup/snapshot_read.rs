@@ -73,15 +73,15 @@ impl SnapshotRead {
         let answer = client.call(&command).map_err(Failed::call)?;
         let snapshot_read = || {
             let (name, rest) = answer.items()?.split_first()?;
-            let shard = |of: &[Value]| {
+            let shard = |of: &[Value; 3]| {
                 Some((of[0].integer()?, of[1].integer()?, of[2].integer()?.try_into().ok()?))
             };
-            let shards = rest.chunks_exact(3).map(shard).collect::<Option<_>>()?;
-            let end = |of: &[Value]| {
+            let shards = rest.as_chunks::<3>().0.iter().map(shard).collect::<Option<_>>()?;
+            let end = |of: &[Value; 2]| {
                 Some((LogId::of_key(of[0].bytes()?)?, of[1].integer()?.try_into().ok()?))
             };
             let logs = rest.last().and_then(Value::items).unwrap_or_default();
-            let log_ends = logs.chunks_exact(2).map(end).collect::<Option<_>>()?;
+            let log_ends = logs.as_chunks::<2>().0.iter().map(end).collect::<Option<_>>()?;
             Some(SnapshotRead {
                 name: name.text()?.to_owned(),
                 shards,
@@ -329,7 +329,7 @@ fn page(answer: &Value) -> Option<Page> {
 /// Keys as pages have them.
 pub fn keys(answer: &Value) -> Option<Vec<Key>> {
     let bytes = |value: &Value| value.bytes().map(Bytes::copy_from_slice);
-    let key = |parts: &[Value]| {
+    let key = |parts: &[Value; 4]| {
         Some(Key {
             key: bytes(&parts[0])?,
             kind: if parts[1].integer()? == 0 { STRING } else { DUMP },
@@ -337,7 +337,7 @@ pub fn keys(answer: &Value) -> Option<Vec<Key>> {
             value: bytes(&parts[3]).unwrap_or_default(),
         })
     };
-    answer.items()?.chunks_exact(4).map(key).collect()
+    answer.items()?.as_chunks::<4>().0.iter().map(key).collect()
 }
 
 #[cfg(test)]

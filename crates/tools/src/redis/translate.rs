@@ -71,7 +71,7 @@ fn ttl_option(options: &[Bytes], now_ms: u64) -> Option<Words> {
 
 fn set(pairs: &[Bytes], options: &[Bytes], now_ms: u64) -> Option<Vec<Words>> {
     let ttl = ttl_option(options, now_ms)?;
-    Some(pairs.chunks_exact(2).map(|pair| command("SET", pair, &ttl)).collect())
+    Some(pairs.as_chunks::<2>().0.iter().map(|pair| command("SET", pair, &ttl)).collect())
 }
 
 /// `MSETEX count key value … options`

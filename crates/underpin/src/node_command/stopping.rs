@@ -104,7 +104,7 @@ fn risks_of_shards(options: &Options, node: u64, drains: bool) -> Result<Vec<Str
     let listed = Client::new(options.clone()).call(&command).map_err(Failed::call)?;
     let reason = |risk: &client::Value| {
         let passes = drains && risk.get("drainable")?.integer() == Some(1);
-        Some(risk.get("reason")?.text()?.to_owned()).filter(|_| !passes)
+        (!passes).then_some(risk.get("reason")?.text()?.to_owned())
     };
     Ok(listed.items().unwrap_or_default().iter().filter_map(reason).collect())
 }

@@ -65,7 +65,7 @@ impl Value {
         match self {
             Value::Map(pairs) => pairs.iter().find(|(k, _)| k.text() == Some(name)).map(|(_, v)| v),
             Value::Array(flat) => {
-                let mut pairs = flat.chunks_exact(2);
+                let mut pairs = flat.as_chunks::<2>().0.iter();
                 pairs.find(|pair| pair[0].text() == Some(name)).map(|pair| &pair[1])
             }
             _ => None,

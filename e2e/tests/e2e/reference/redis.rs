@@ -20,7 +20,7 @@ pub fn markdown(dev: &Dev) -> String {
         file.split("\n## ").skip(1).filter_map(|section| section.split_once('\n')).collect();
 
     let mut page = INTRODUCTION.to_owned();
-    for command in ask(&["COMMAND", "DOCS"]).items().chunks_exact(2) {
+    for command in ask(&["COMMAND", "DOCS"]).items().as_chunks::<2>().0 {
         let (name, docs) = (command[0].text().to_uppercase(), &command[1]);
         if docs.field("group").map(Reply::text).as_deref() != Some("underpin") {
             continue;

@@ -35,7 +35,11 @@ impl Cluster for Shared {
             }
         };
         let text = |value: &Value| value.text().map(str::to_owned);
-        let pairs = words.chunks_exact(2).filter_map(|pair| Some((text(pair[0])?, text(pair[1])?)));
+        let pairs = words
+            .as_chunks::<2>()
+            .0
+            .iter()
+            .filter_map(|pair| Some((text(pair[0])?, text(pair[1])?)));
         Ok(pairs.collect())
     }
 

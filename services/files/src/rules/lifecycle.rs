@@ -55,7 +55,7 @@ pub fn parse(configuration: BucketLifecycleConfiguration) -> Result<Vec<Rule>> {
         let status = rule.status.as_str().to_owned();
         let why = "A rule's Status must be Enabled or Disabled.";
         ensure(status == "Enabled" || status == "Disabled", Code::MalformedXML, why)?;
-        enabled.extend(Some(Rule::parse(rule)?).filter(|_| status == "Enabled"));
+        enabled.extend((status == "Enabled").then_some(Rule::parse(rule)?));
     }
     Ok(enabled)
 }

@@ -156,7 +156,7 @@ impl Statement {
             let resource = if arn == "*" { arn } else { arn.strip_prefix(ARN_PREFIX)? };
             let name = resource.split('/').next()?;
             let fits = bucket.is_none_or(|bucket| wildcard_matches(name, bucket));
-            Some((Pattern::parse(resource, true)?, resource.to_owned())).filter(|_| fits)
+            fits.then_some((Pattern::parse(resource, true)?, resource.to_owned()))
         })?;
         let conditions = fields.get("Condition").map(Condition::parse_all).transpose();
         let conditions = conditions.map_err(|why| malformed(&why))?.unwrap_or_default();

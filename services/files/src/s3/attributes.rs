@@ -30,7 +30,7 @@ macro_rules! attributes_of {
                 ("content-encoding", $input.content_encoding.take()),
                 ("content-language", $input.content_language.take()),
                 ("content-type", $input.content_type.take()),
-                ("expires", $input.expires.as_ref().map($crate::s3::time::http_date)),
+                ("expires", $input.expires.take()),
             ],
             &$who.arrival.verbatim,
             $input.metadata.take(),

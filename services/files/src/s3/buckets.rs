@@ -50,7 +50,7 @@ pub async fn create_bucket(
             (Some(BucketLock::default()), Versioning::Enabled);
     }
     api.namespace.create_bucket(bucket).await?;
-    answer(CreateBucketOutput { location: Some(format!("/{name}")) })
+    answer(CreateBucketOutput { location: Some(format!("/{name}")), bucket_arn: None })
 }
 
 pub async fn delete_bucket(
@@ -94,7 +94,7 @@ pub async fn list_buckets(
     let show = |bucket: Bucket| dto::Bucket {
         name: Some(bucket.name),
         creation_date: Some(time::timestamp(bucket.created_ms)),
-        bucket_region: None,
+        ..Default::default()
     };
     let buckets = Some(buckets.into_iter().take(limit).map(show).collect());
     let owner = Some(attributes::owner());

@@ -46,6 +46,7 @@ pub async fn get_bucket_encryption(
             sse_algorithm: ServerSideEncryption::from_static(AES256),
         }),
         bucket_key_enabled: Some(bucket.options.has_bucket_key),
+        blocked_encryption_types: None,
     };
     let configuration = ServerSideEncryptionConfiguration { rules: vec![rule] };
     answer(GetBucketEncryptionOutput { server_side_encryption_configuration: Some(configuration) })

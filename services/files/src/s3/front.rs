@@ -33,8 +33,8 @@ pub const SKEW_SECONDS_MAX: u32 = 900;
 pub struct Front {
     pub api: Arc<Api>,
     service: S3Service,
-    /// The library would refuse a form or a [`HashedLink`] 15 minutes after it was signed. They say
-    /// how long they last, so they go to an instance without that limit.
+    /// The library would refuse a form 15 minutes after it was signed. A form says how long it lasts,
+    /// so it goes to an instance without that limit.
     lasting_service: S3Service,
     domains: Domains,
 }
@@ -71,20 +71,15 @@ impl Front {
     pub fn new(api: Api) -> Front {
         let domains = Domains(api.context.settings().list("domains").into());
         let operations = Operations(Arc::new(api));
-        let build = |skew_seconds_max| {
-            let mut config = S3Config::default();
-            config.presigned_url_max_skew_time_secs = skew_seconds_max;
-            config.xml_max_body_size = body::DOCUMENT_BYTES_MAX;
-            let mut builder = S3ServiceBuilder::new(operations.clone());
-            builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-            builder.set_host(domains.clone());
-            builder.set_auth(operations.clone());
-            builder.set_access(operations.clone());
-            builder.set_route(operations.clone());
-            builder.build()
-        };
-        let (service, lasting_service) = (build(SKEW_SECONDS_MAX), build(u32::MAX));
+        let [service, lasting_service] = [SKEW_SECONDS_MAX, u32::MAX]
+            .map(|skew_seconds_max| library(&operations, &domains, skew_seconds_max, Vec::new()));
         Front { api: operations.0, service, lasting_service, domains }
+    }
+
+    /// The library for a request that has these headers outside its list of signed ones. They are
+    /// copies of parameters in its query, which the signature covers.
+    fn service_with(&self, skew_seconds_max: u32, copies: Vec<String>) -> S3Service {
+        library(&Operations(Arc::clone(&self.api)), &self.domains, skew_seconds_max, copies)
     }
 
     /// Answers a request. With a `caller`, it needs no signature.
@@ -166,10 +161,15 @@ impl Front {
             let form = forms::serve((&self.api, &self.lasting_service), head, body, arrival);
             return Box::pin(form).await;
         }
+        let copies = screen::copied_headers(&query);
         arrival.sent = Arc::new(Sent { headers: head.headers.clone(), query });
         access::note_token(header(&head.headers, sessions::TOKEN_HEADER));
         head.extensions.insert(arrival);
-        self.verify_hashed_link(&mut head).await?;
+        self.verify_hashed_link(&mut head, &copies).await?;
+        let service = &match copies.is_empty() {
+            true => self.service.clone(),
+            false => self.service_with(SKEW_SECONDS_MAX, copies),
+        };
         let (body, rewritten) = match payload {
             Payload::Object => (body, None),
             Payload::Other => (body::read_document(&head, body).await?.into(), None),
@@ -188,16 +188,16 @@ impl Front {
         let corrected = headers::correct(&head);
         let Some(mut corrected) = corrected.or_else(|| rewritten.as_ref().map(|_| head.clone()))
         else {
-            return Ok(serve(&self.service, head, body).await);
+            return Ok(serve(service, head, body).await);
         };
-        let (verified, answer) = Box::pin(replay::verify(&self.service, head, body)).await;
+        let (verified, answer) = Box::pin(replay::verify(service, head, body)).await;
         let Some(verified) = verified else { return Ok(answer) };
         replay::vouch(&mut corrected, verified);
         if let Some(document) = &rewritten {
             corrected.headers.insert(CONTENT_LENGTH, document.len().into());
         }
         let body = rewritten.map_or_else(|| answer.into_body(), Body::from);
-        Ok(serve(&self.service, corrected, body).await)
+        Ok(serve(service, corrected, body).await)
     }
 
     async fn serve_sts(
@@ -225,12 +225,13 @@ impl Front {
 
     /// If this fails, the library judges the link in its own way. Otherwise the hash stays in a
     /// header, and the body is checked against it as that of an unsigned request is.
-    async fn verify_hashed_link(&self, head: &mut Parts) -> Result<()> {
+    async fn verify_hashed_link(&self, head: &mut Parts, copies: &[String]) -> Result<()> {
         let Some(link) = HashedLink::of(head) else { return Ok(()) };
         if link.is_valid_at(self.api.namespace.now_ms().await?) {
             let hash = link.head.headers[links::HASH].clone();
-            let (verified, _) =
-                Box::pin(replay::verify(&self.lasting_service, link.head, Body::empty())).await;
+            // Its age has just been checked, and the library would allow only 15 minutes.
+            let service = self.service_with(u32::MAX, [copies, &[links::DATE.into()]].concat());
+            let (verified, _) = Box::pin(replay::verify(&service, link.head, Body::empty())).await;
             if let Some(verified) = verified.filter(|it| it.signer.is_some()) {
                 head.headers.insert(links::HASH, hash);
                 replay::vouch(head, verified);
@@ -248,6 +249,32 @@ impl Front {
         let asked = header(&head.headers, "access-control-request-headers").unwrap_or_default();
         cors::allow(&self.api.namespace.bucket(bucket).await.ok()??, origin, method, asked)
     }
+}
+
+fn library(
+    operations: &Operations,
+    domains: &Domains,
+    skew_seconds_max: u32,
+    unsigned_headers: Vec<String>,
+) -> S3Service {
+    let mut config = S3Config::default();
+    config.presigned_url_max_skew_time_secs = skew_seconds_max;
+    config.unsigned_amz_header_allowlist = unsigned_headers;
+    config.xml_max_body_size = body::DOCUMENT_BYTES_MAX;
+    // boto3 signs links and forms with version 2 by default.
+    config.enable_sig_v2 = true;
+    // `screen` judges a request by its method and subresources, so `x-id` must not decide.
+    config.operation_id_routing = false;
+    // `body` checks the lengths, and whole objects pass through the route of `replay`.
+    config.normalize_content_length = false;
+    (config.put_object_max_size, config.custom_route_max_body_size) = (None, None);
+    let mut builder = S3ServiceBuilder::new(operations.clone());
+    builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+    builder.set_host(domains.clone());
+    builder.set_auth(operations.clone());
+    builder.set_access(operations.clone());
+    builder.set_route(operations.clone());
+    builder.build()
 }
 
 impl Domains {

@@ -39,10 +39,7 @@ pub fn correct(head: &Parts) -> Option<Parts> {
         drop_malformed(&mut headers);
     } else {
         for name in STORED {
-            let is_refused = |value: &&str| {
-                !value.is_ascii() || name == "expires" && time::parse_http_date(value).is_none()
-            };
-            if let Some(value) = header(&headers, name).filter(is_refused) {
+            if let Some(value) = header(&headers, name).filter(|value| !value.is_ascii()) {
                 verbatim.push((name, value.to_owned()));
                 headers.remove(name);
             }

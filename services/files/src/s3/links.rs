@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 use s3s::dto::{Timestamp, TimestampFormat};
 
 pub const HASH: &str = "x-amz-content-sha256";
+pub const DATE: &str = "x-amz-date";
 
 /// A link that may be of this kind.
 pub struct HashedLink {
@@ -39,7 +40,7 @@ impl HashedLink {
         head.uri = replay::without(&link.uri, |name| name == "X-Amz-Signature");
         head.headers.insert(AUTHORIZATION, authorization.try_into().ok()?);
         head.headers.insert(HASH, hash.try_into().ok()?);
-        head.headers.insert("x-amz-date", date.as_str().try_into().ok()?);
+        head.headers.insert(DATE, date.as_str().try_into().ok()?);
         let lasts_s = parameter("X-Amz-Expires")?.parse().ok()?;
         Some(HashedLink { head, signed_ms: unix_ms(&date)?, lasts_s })
     }

@@ -1,8 +1,8 @@
 //! Refuses requests that the S3 library would misread, or let through without their effect.
 //!
 //! The library takes `PUT /bucket/key?unknown` for an upload and `DELETE /bucket?versioning` for
-//! the deletion of the bucket. It also accepts headers that the signature does not cover, with
-//! which the holder of an upload link could copy any object that its signer may read.
+//! the deletion of the bucket. Headers that the signature does not cover are refused here too,
+//! before a link's parameters are copied among them.
 
 use super::attributes::OWNER;
 use super::front::Arrival;
@@ -91,6 +91,12 @@ pub fn check(api: &Api, head: &mut Parts, arrival: &Arrival) -> Result<(Payload,
         _ => Payload::Other,
     };
     Ok((payload, query))
+}
+
+/// The headers of Amazon's that [`check`] may have copied from a query.
+pub fn copied_headers(query: &Pairs) -> Vec<String> {
+    let names = query.iter().map(|(name, _)| name.to_ascii_lowercase());
+    names.filter(|name| name.starts_with("x-amz-") && !is_signature(name)).collect()
 }
 
 /// Whether a query parameter is part of a signature.

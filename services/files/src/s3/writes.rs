@@ -308,7 +308,7 @@ pub async fn delete_objects(
             }
         }
     }
-    let deleted = Some(deleted).filter(|_| *quiet != Some(true));
+    let deleted = (*quiet != Some(true)).then_some(deleted);
     answer(DeleteObjectsOutput { deleted, errors: Some(errors), ..Default::default() })
 }
 

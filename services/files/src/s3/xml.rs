@@ -84,15 +84,15 @@ pub fn rewrite(document: &[u8]) -> Result<Option<String>> {
         match reader.read_event().map_err(malformed)? {
             Event::Start(start) => copy.open(&start)?,
             Event::End(_) => copy.close()?,
-            Event::Text(text) => copy.text += &text.decode().map_err(malformed)?,
+            Event::Text(text) => copy.text += &text,
             Event::CData(section) => {
-                copy.text += &section.decode().map_err(malformed)?;
+                copy.text += &section;
                 copy.differs = true;
             }
             Event::GeneralRef(reference) => copy.resolve(&reference)?,
             Event::Decl(declaration) => {
                 let encoding = declaration.encoding().transpose().map_err(malformed)?;
-                let is_utf8 = encoding.is_none_or(|name| name.eq_ignore_ascii_case(b"utf-8"));
+                let is_utf8 = encoding.is_none_or(|name| name.eq_ignore_ascii_case("utf-8"));
                 if !is_utf8 && !text.is_ascii() {
                     return Err(malformed("it declares another encoding than UTF-8"));
                 }
@@ -134,7 +134,7 @@ struct Rewriter {
 
 impl Rewriter {
     fn open(&mut self, start: &BytesStart) -> Result<()> {
-        let mut name = String::from_utf8_lossy(start.name().as_ref()).into_owned();
+        let mut name = start.name().as_ref().to_owned();
         // Amazon's reference has both spellings.
         if name == "MFADelete" {
             (name, self.differs) = ("MfaDelete".into(), true);
@@ -151,7 +151,7 @@ impl Rewriter {
         if self.parents.len() == DEPTH_MAX {
             return Err(malformed("its elements are nested too deeply"));
         }
-        self.out += &format!("<{name}{}>", String::from_utf8_lossy(start.attributes_raw()));
+        self.out += &format!("<{name}{}>", start.attributes_raw());
         self.parents.push((name, false));
         Ok(())
     }
@@ -179,9 +179,9 @@ impl Rewriter {
             self.differs |= !(' '..='\u{ffff}').contains(&character);
             return Ok(());
         }
-        let name = reference.decode().map_err(malformed)?;
+        let name: &str = reference;
         let unknown = || malformed(format!("&{name}; is not one of XML's five entities"));
-        self.text += resolve_xml_entity(&name).ok_or_else(unknown)?;
+        self.text += resolve_xml_entity(name).ok_or_else(unknown)?;
         Ok(())
     }
 }

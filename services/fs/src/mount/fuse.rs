@@ -8,8 +8,9 @@ use super::tree::{Attributes, Claim, Intent, Result, Shared, Tree};
 use super::waiters::{Event, Waiter};
 use super::workers::Workers;
 use crate::client::lease::Mode;
-use fuser::{BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags};
+use fuser::{Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags};
 use fuser::{Generation, INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, RenameFlags};
+use fuser::{LockType, Owner, SecurityContext, SetAttr};
 use fuser::{ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry};
 use fuser::{ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags};
 use kit::cli::report;
@@ -25,8 +26,6 @@ use std::time::SystemTime;
 
 /// FUSE's inode number for an entry that has not been looked up.
 const UNKNOWN_INODE: INodeNo = INodeNo(0xffff_ffff);
-/// Linux's `F_RDLCK`, `F_WRLCK` and `F_UNLCK`, by their numbers.
-const LOCK_TYPES: [Option<Mode>; 3] = [Some(Mode::Shared), Some(Mode::Exclusive), None];
 
 pub struct Files {
     shared: Arc<Shared>,
@@ -132,8 +131,17 @@ impl Filesystem for Files {
         self.run([Claim::Read(inode.0)], move |tree| data(reply, tree.read_link(inode.0)));
     }
 
-    fn symlink(&self, by: &Request, parent: INodeNo, name: &OsStr, to: &Path, reply: ReplyEntry) {
-        let (access, name, to) = (access(by, Kind::Link, 0o777), name.to_owned(), to.to_owned());
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        to: &Path,
+        owner: Owner,
+        _: &[SecurityContext],
+        reply: ReplyEntry,
+    ) {
+        let (access, name, to) = (access(owner, Kind::Link, 0o777), name.to_owned(), to.to_owned());
         self.run([Claim::Name(parent.0, name.clone())], move |tree| {
             entry(reply, tree.make_link(parent.0, &name, access, to.as_os_str().as_bytes()));
         });
@@ -143,18 +151,9 @@ impl Filesystem for Files {
         &self,
         _: &Request,
         inode: INodeNo,
-        mode: Option<u32>,
-        user: Option<u32>,
-        group: Option<u32>,
-        size: Option<u64>,
-        _accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _changed: Option<SystemTime>,
+        SetAttr { mode, uid: user, gid: group, size, mtime: modified, .. }: SetAttr,
         _: Option<FileHandle>,
-        _created: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
         let modified = match modified {
@@ -162,7 +161,7 @@ impl Filesystem for Files {
             // A new size has set the time already.
             now => now.filter(|_| size.is_none()).map(|_| SystemTime::now()),
         };
-        let change = Change { mode, user, group, modified };
+        let change = Change { mode: mode.map(|it| it.bits().into()), user, group, modified };
         self.run([Claim::Write(inode.0)], move |tree| {
             let resized = size.map_or(Ok(()), |size| tree.resize(inode.0, size));
             let changed = resized.and_then(|()| tree.change(inode.0, change));
@@ -172,14 +171,16 @@ impl Filesystem for Files {
 
     fn mkdir(
         &self,
-        by: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _umask: u32,
+        mode: fuser::Mode,
+        _umask: fuser::Mode,
+        owner: Owner,
+        _: &[SecurityContext],
         reply: ReplyEntry,
     ) {
-        let (access, name) = (access(by, Kind::Directory, mode), name.to_owned());
+        let (access, name) = (access(owner, Kind::Directory, mode.bits()), name.to_owned());
         self.run([Claim::Name(parent.0, name.clone())], move |tree| {
             entry(reply, tree.make_directory(parent.0, &name, access));
         });
@@ -203,6 +204,7 @@ impl Filesystem for Files {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         // The only flag that is supported is 1, RENAME_NOREPLACE.
@@ -221,14 +223,17 @@ impl Filesystem for Files {
         by: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _umask: u32,
-        flags: i32,
+        mode: fuser::Mode,
+        _umask: fuser::Mode,
+        flags: OpenFlags,
+        _kill_suid_gid: bool,
+        owner: Owner,
+        _: &[SecurityContext],
         reply: ReplyCreate,
     ) {
-        let is_exclusive = OFlags::from_bits_retain(flags as u32).contains(OFlags::EXCL);
+        let is_exclusive = OFlags::from_bits_retain(flags.0 as u32).contains(OFlags::EXCL);
         let (access, name, process) =
-            (access(by, Kind::File, mode), name.to_owned(), self.process(by));
+            (access(owner, Kind::File, mode.bits()), name.to_owned(), self.process(by));
         self.run([Claim::Name(parent.0, name.clone())], move |tree| {
             match tree.create(parent.0, &name, access, is_exclusive) {
                 Ok((file, handle)) => {
@@ -241,7 +246,14 @@ impl Filesystem for Files {
         });
     }
 
-    fn open(&self, by: &Request, inode: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(
+        &self,
+        by: &Request,
+        inode: INodeNo,
+        flags: OpenFlags,
+        _kill_suid_gid: bool,
+        reply: ReplyOpen,
+    ) {
         let (flags, process) = (OFlags::from_bits_retain(flags.0 as u32), self.process(by));
         let truncates = flags.contains(OFlags::TRUNC);
         let intent = Intent {
@@ -349,23 +361,26 @@ impl Filesystem for Files {
         owner: LockOwner,
         first: u64,
         last: u64,
-        lock_type: i32,
-        process: u32,
+        lock_type: LockType,
         reply: ReplyLock,
     ) {
-        let mode = LOCK_TYPES.get(lock_type as usize).copied().flatten();
-        let lock = Lock { owner: owner.0, handle: handle.0, process, first, last, mode };
+        let mode = lock_mode(lock_type);
+        let lock = Lock { owner: owner.0, handle: handle.0, process: 0, first, last, mode };
         with_locks(&self.waiters, move |locks, tree| match locks.test(tree, inode.0, lock) {
             Ok(found) => {
                 let found = found.unwrap_or(Lock { mode: None, ..lock });
-                let lock_type = LOCK_TYPES.iter().take_while(|it| **it != found.mode).count();
-                reply.locked(found.first, found.last, lock_type as i32, found.process);
+                let lock_type = match found.mode {
+                    Some(Mode::Shared) => LockType::Read,
+                    Some(Mode::Exclusive) => LockType::Write,
+                    None => LockType::Unlock,
+                };
+                reply.locked(found.first, found.last, lock_type, found.process);
             }
             Err(errno) => reply.error(errno),
         });
     }
 
-    /// A `flock` arrives as a lock on all bytes, and the library does not say that it is one.
+    /// A `flock` arrives here too, as a lock on all bytes.
     fn setlk(
         &self,
         by: &Request,
@@ -374,12 +389,12 @@ impl Filesystem for Files {
         owner: LockOwner,
         first: u64,
         last: u64,
-        lock_type: i32,
+        lock_type: LockType,
         process: u32,
         sleeps: bool,
         reply: ReplyEmpty,
     ) {
-        let mode = LOCK_TYPES.get(lock_type as usize).copied().flatten();
+        let mode = lock_mode(lock_type);
         let lock = Lock { owner: owner.0, handle: handle.0, process, first, last, mode };
         if mode.is_none() {
             return with_locks(&self.waiters, move |locks, tree| {
@@ -466,9 +481,17 @@ fn opened(reply: ReplyOpen, result: Result<u64>) {
     }
 }
 
+fn lock_mode(lock_type: LockType) -> Option<Mode> {
+    match lock_type {
+        LockType::Read => Some(Mode::Shared),
+        LockType::Write => Some(Mode::Exclusive),
+        LockType::Unlock => None,
+    }
+}
+
 /// The access to a new file. The kernel has applied the umask.
-fn access(creator: &Request, kind: Kind, mode: u32) -> Access {
-    Access { kind, mode, user: creator.uid(), group: creator.gid() }
+fn access(owner: Owner, kind: Kind, mode: u16) -> Access {
+    Access { kind, mode: mode.into(), user: owner.uid, group: owner.gid }
 }
 
 fn stat(&Attributes { inode, size, modified, access, .. }: &Attributes) -> FileAttr {

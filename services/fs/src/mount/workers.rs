@@ -24,13 +24,13 @@ impl Workers {
     }
 
     pub fn run(&self, job: impl FnOnce() + Send + 'static) {
-        if self.idle.fetch_update(SeqCst, SeqCst, |idle| idle.checked_sub(1)).is_err() {
+        if self.idle.try_update(SeqCst, SeqCst, |idle| idle.checked_sub(1)).is_err() {
             let (queue, idle) = (Arc::clone(&self.queue), Arc::clone(&self.idle));
             std::thread::spawn(move || {
                 let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
                 let rest = |idle: usize| (idle < IDLE_MAX).then_some(idle + 1);
                 while next().map(|job| job()).is_ok()
-                    && idle.fetch_update(SeqCst, SeqCst, rest).is_ok()
+                    && idle.try_update(SeqCst, SeqCst, rest).is_ok()
                 {}
             });
         }

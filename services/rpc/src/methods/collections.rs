@@ -44,9 +44,10 @@ pub async fn map_scan(call: &Call, request: MapScanRequest) -> Result<MapScanRes
     let command = Command::read(["HSCAN"]).word(request.key).word(cursor).word("COUNT").word("100");
     let page = call.run(&request.bucket, command).await?;
     let [cursor, words] = reply::tuple(&page)?;
-    let fields = reply::items(words)?
-        .chunks_exact(2)
-        .map(|pair| Ok(MapField { name: reply::bytes(&pair[0])?, value: reply::bytes(&pair[1])? }));
+    let fields =
+        reply::items(words)?.as_chunks::<2>().0.iter().map(|pair| {
+            Ok(MapField { name: reply::bytes(&pair[0])?, value: reply::bytes(&pair[1])? })
+        });
     let cursor = Some(reply::text(cursor)).filter(|cursor| cursor != "0").unwrap_or_default();
     Ok(MapScanResponse { fields: fields.collect::<Result<_>>()?, cursor })
 }

@@ -198,7 +198,7 @@ impl Search<'_> {
             }
         }
         match placed {
-            _ if graph.straight || (graph.locks && tables == 0) => ready & ready.wrapping_neg(),
+            _ if graph.straight || (graph.locks && tables == 0) => ready.isolate_lowest_one(),
             // A write relies on its optional tables coming last.
             _ if graph.locks => tables,
             0 if tables != 0 => tables | drivers,

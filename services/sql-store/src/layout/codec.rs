@@ -47,7 +47,7 @@ pub struct Unused;
 /// Compresses an encoded value that is soon deleted again, if that makes it shorter. Until then it passes
 /// through the log, a flush and some compactions of each replica, which cost more.
 pub fn compress(plain: Bytes) -> Bytes {
-    let packed = lz4_flex::compress_prepend_size(&plain);
+    let packed = lz4_flex::block::compress_prepend_size(&plain);
     if packed.len() < plain.len() - 1 {
         [&[COMPRESSED], &packed[..]].concat().into()
     } else {
@@ -60,7 +60,7 @@ pub fn decompress(stored: Bytes) -> Decoded<Bytes> {
     let Some(packed) = stored.strip_prefix(&[COMPRESSED]) else { return Ok(stored) };
     let sized =
         lz4_flex::block::uncompressed_size(packed).ok().filter(|it| it.0 <= PLAIN_BYTES_MAX);
-    let plain = sized.and_then(|(bytes, block)| lz4_flex::decompress(block, bytes).ok());
+    let plain = sized.and_then(|(bytes, block)| lz4_flex::block::decompress(block, bytes).ok());
     plain.map(Bytes::from).ok_or(DecodeError::Invalid("compressed value"))
 }
 

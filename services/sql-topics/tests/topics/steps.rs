@@ -86,7 +86,7 @@ async fn restore_after(steps: u64) -> Result<u64, String> {
         node(&Database::new(Arc::new(process.clone()), memory), &Registry::default()).await;
     let worker = client.clone();
     client.db().spawn(async move {
-        for round in 0_u32.. {
+        for round in 0..=u32::MAX {
             let _ = worker.produce(round as u8 % (KEYS - 1)).await;
             let _ = worker.consume(round % 2).await;
         }

@@ -31,7 +31,7 @@ const AFTER_3_0: Ranges = &[
     0x2183..=0x2184, 0x2C00..=0xABBF, 0x10000..=0x10FFFF,
 ];
 /// latin1 has only the pairs of ISO 8859-1, so `š` and `œ` stay what they are.
-const BEYOND_LATIN1: Ranges = &[0x100..=0x10FFFF];
+const BEYOND_LATIN1: Ranges = &[RangeInclusive::new(0x100, 0x10FFFF)];
 
 impl Collation {
     /// The character in upper case.

@@ -105,7 +105,7 @@ impl Templates {
         let take = |room: usize| room.checked_sub(bytes);
         let fits = self.by_key.len() < ENTRIES_MAX
             && self.bytes + bytes <= SESSION_BYTES_MAX
-            && self.engine.template_room.fetch_update(Relaxed, Relaxed, take).is_ok();
+            && self.engine.template_room.try_update(Relaxed, Relaxed, take).is_ok();
         self.bytes += if fits { bytes } else { 0 };
         fits
     }

@@ -15,7 +15,7 @@ pub fn found(reply: &Reply) -> Option<(Bucket, Bytes)> {
 /// Whether an item of the list of buckets is a system bucket.
 pub fn is_system_bucket(bucket: &Answer) -> bool {
     let Answer::Map(fields) = bucket else { return false };
-    fields.chunks_exact(2).any(|field| match field {
+    fields.as_chunks::<2>().0.iter().any(|field| match field {
         [Answer::Bytes(label), Answer::Bytes(name)] => label == "name" && name.starts_with(b"_"),
         _ => false,
     })

@@ -230,7 +230,7 @@ pub(in crate::redis) fn hsetex(on: &mut Call) -> CommandResult {
             holds &= hash.get(on, field)?.is_some() == wanted;
         }
     }
-    for pair in words.chunks_exact(2).filter(|_| holds) {
+    for pair in words.as_chunks::<2>().0.iter().filter(|_| holds) {
         let (field, value) = (&pair[0], pair[1].clone());
         match expiry {
             Some(NewExpiry::Keep) => hash.update(on, field, value)?,

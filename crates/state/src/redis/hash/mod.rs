@@ -44,7 +44,7 @@ pub(super) fn hset(on: &mut Call) -> CommandResult {
     }
     let (mut hash, mut new) = (on.hash(key)?, 0);
     hash.prefetch(on, pairs.iter().step_by(2))?;
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         new += usize::from(hash.set(on, &pair[0], pair[1].clone())?);
     }
     hash.close(on, key)?;

@@ -127,7 +127,7 @@ fn pairs(elements: Vec<Bytes>) -> Read<Vec<(Bytes, Bytes)>> {
     if !elements.len().is_multiple_of(2) {
         return Err(Broken("a name without a value"));
     }
-    Ok(elements.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect())
+    Ok(elements.as_chunks::<2>().0.iter().map(|pair| (pair[0].clone(), pair[1].clone())).collect())
 }
 
 fn scored(elements: Vec<Bytes>) -> Read<Vec<(Bytes, f64)>> {

@@ -24,7 +24,7 @@ pub struct Table {
     repeated: u64,
 }
 
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 /// Lines among which the names must be.
 const TITLE_MAX: usize = 30;
 

@@ -47,7 +47,7 @@ impl Link {
             None => self.find().await?,
         };
         let (stream, response) = self.exchange(stream, api, version, request).await?;
-        self.stream = Some(stream).filter(|_| !RETRIABLE.contains(&error(&response)));
+        self.stream = (!RETRIABLE.contains(&error(&response))).then_some(stream);
         self.stream.is_some().then_some(response)
     }
 

@@ -191,9 +191,11 @@ impl<'a> Attempt<'a> {
     /// Waits until the applier is at the snapshot, and takes the list of tables as it is then.
     async fn settle_tables(&mut self, session: &mut dyn Session) -> Result<()> {
         // The applier may wait at a transaction without having been at the position before it.
-        while self.replica.awaited_snapshot.load(Ordering::Relaxed) != self.id
-            && !self.replica.reach_position(&self.mark, POLL).await?
-        {}
+        while self.replica.awaited_snapshot.load(Ordering::Relaxed) != self.id {
+            if self.replica.reach_position(&self.mark, POLL).await? {
+                break;
+            }
+        }
         let (txn, mut pending) = self.lock().await?;
         pending.complete(&session.foreign_keys().await?, self.config.filter());
         pending.write(&txn)?;
@@ -508,7 +510,7 @@ async fn lock_on_source(
         Err(error) if NO_SUCH_TABLE.contains(&error.code) => tables.clear(),
         locked => drop(locked?),
     }
-    Ok(Some(connection).filter(|_| !tables.is_empty()))
+    Ok((!tables.is_empty()).then_some(connection))
 }
 
 /// Begins a snapshot that the applier has not passed, and stores its position.

@@ -95,8 +95,7 @@ impl Suspects {
                     let pairs = layout.names.iter().zip(theirs.iter().zip(ours));
                     let names = pairs.filter(|(_, (a, b))| a != b).map(|(name, _)| &**name);
                     let names = Vec::from_iter(BTreeSet::from_iter(names));
-                    Some(format!("differs in {}", names.join(", ")))
-                        .filter(|_| !names.is_empty())?
+                    (!names.is_empty()).then(|| format!("differs in {}", names.join(", ")))?
                 }
             };
             Some(format!("({name}) {what}"))

@@ -250,7 +250,7 @@ impl<'a> Estimator<'a> {
         if ty.is_string() && !expr.ty.is_string() {
             return None;
         }
-        let rounded = || Some(value.clone()).filter(|_| ty.is_numeric() && expr.ty.is_numeric());
+        let rounded = || (ty.is_numeric() && expr.ty.is_numeric()).then(|| value.clone());
         Some(Key::of(&key::probe(&value, ty, &self.known.cx).or_else(rounded)?, ty))
     }
 

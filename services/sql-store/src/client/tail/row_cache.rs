@@ -22,7 +22,7 @@ struct BySize;
 
 impl RowCache {
     pub fn new(bytes: usize) -> RowCache {
-        let values = unsync::Cache::with_weighter(bytes / (4 * ENTRY_BYTES), bytes as u64, BySize);
+        let values = unsync::Cache::with_weighter(bytes as u64, BySize);
         RowCache { values, generation: 0 }
     }
 

@@ -170,7 +170,7 @@ impl Granted {
     }
 
     fn conflicting(&self, target: Target, mode: Mode) -> impl Iterator<Item = Owner> {
-        let shared = Some(&self.indexes[Mode::Shared as usize]).filter(|_| mode == Mode::Exclusive);
+        let shared = (mode == Mode::Exclusive).then_some(&self.indexes[Mode::Shared as usize]);
         let indexes = [&self.indexes[Mode::Exclusive as usize]].into_iter().chain(shared);
         let owners = indexes.flat_map(move |index| {
             let ranges = index.ranges.overlapping(target.clone(), false).map(|(_, owner)| owner);
