@@ -68,6 +68,8 @@ pub fn read(bytes: &[u8], asked: Asked, out: &mut Vec<u8>) -> Result<Option<Head
     }
     let is_old = response.version != Some(1);
     let (mut declared, mut closes, mut named) = (Declared::default(), is_old, Vec::new());
+    let has_coding =
+        response.headers.iter().any(|it| it.name.eq_ignore_ascii_case("transfer-encoding"));
     for header in response.headers.iter() {
         if header.name.eq_ignore_ascii_case("connection") {
             for name in header.value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
@@ -79,7 +81,8 @@ pub fn read(bytes: &[u8], asked: Asked, out: &mut Vec<u8>) -> Result<Option<Head
             }
         } else if header.name.eq_ignore_ascii_case("transfer-encoding") {
             declared.add_coding(header.value)?;
-        } else if header.name.eq_ignore_ascii_case("content-length") {
+        } else if header.name.eq_ignore_ascii_case("content-length") && !has_coding {
+            // Beside a coding, even a malformed length is dropped (RFC 9112, 6.3).
             declared.add_length(header.value)?;
         }
     }

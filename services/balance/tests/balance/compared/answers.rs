@@ -109,14 +109,6 @@ async fn outcome(
     all
 }
 
-/// The one difference that is meant: hyper reads on behind a bare line feed among trailers, where the
-/// server may think that its answer has ended. The relay breaks off.
-fn has_unclear_trailers(answer: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(answer);
-    let lines = text.split("\r\n").skip_while(|line| !line.is_empty());
-    lines.skip_while(|line| !line.starts_with('0')).skip(1).any(|line| line.contains('\n'))
-}
-
 #[tokio::test]
 async fn clients_get_the_same_answers_from_the_relay_as_from_hyper() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -139,12 +131,9 @@ async fn clients_get_the_same_answers_from_the_relay_as_from_hyper() {
                 .register(name, Registration { server, lease: None, ttl: None, instance: None });
         }
         let ours = outcome(&ways.relay, &listener, &script, seed).await;
-        let mut theirs = outcome(&ways.hyper, &listener, &script, seed).await;
+        let theirs = outcome(&ways.hyper, &listener, &script, seed).await;
         let (method, answer) = &script[last];
         let case = format!("seed {seed}: {method}, {}", answer.escape_ascii());
-        if ours.len() == last && has_unclear_trailers(answer) {
-            theirs.truncate(last);
-        }
         assert_eq!(ours, theirs, "{case}");
         assert!(ours.len() == last || ours.len() == last + 2, "a good answer is lost; {case}");
         asked += script.len();
