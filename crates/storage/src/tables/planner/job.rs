@@ -17,7 +17,7 @@ use crate::tables::version::{Edit, Version};
 use base::{Key, KeyRange};
 use std::cell::OnceCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -203,25 +203,22 @@ impl<'a> Builder<'a> {
         range: &KeyRange,
         budget: u64,
     ) -> (KeyRange, bool) {
-        let (target, mut files) = (*window.end(), Vec::new());
-        for at in window {
-            let mut bytes = 0;
-            for file in self.version.runs[at].overlapping(range) {
-                files.push((at, file));
-                // The file behind the last one that fits is needed too, for its first key.
+        let mut rests =
+            Vec::from_iter(self.version.runs[window].iter().map(|it| it.overlapping(range)));
+        let head =
+            |at: usize, rest: &[&'a [Arc<File>]]| Some(Reverse((&rest[at].first()?.first, at)));
+        let mut heads = BinaryHeap::from_iter((0..rests.len()).filter_map(|at| head(at, &rests)));
+        // The files come in the order of their first keys, up to the first end behind the budget.
+        let (mut bytes, mut ends) = (0, Vec::new());
+        while let Some(Reverse((first, at))) = heads.pop() {
+            if *first > range.start && bytes > 0 {
+                ends.push((first, bytes, at + 1 == rests.len()));
                 if bytes > budget {
                     break;
                 }
-                bytes += file.bytes;
             }
-        }
-        files.sort_by_key(|(_, file)| &file.first);
-        let (mut bytes, mut ends) = (0, Vec::new());
-        for (at, file) in files {
-            if file.first > range.start && bytes > 0 {
-                ends.push((&file.first, bytes, at == target));
-            }
-            bytes += file.bytes;
+            bytes += rests[at].split_off_first().expect("it has a head").bytes;
+            heads.extend(head(at, &rests));
         }
         if bytes <= budget || ends.is_empty() {
             return (range.clone(), ends.is_empty());

@@ -137,6 +137,8 @@ pub(super) struct Sizes {
     tier_job: u64,
     /// The most that the job on the last free thread reads.
     short_job: u64,
+    /// A merge of runs with more bytes than this takes many of the largest jobs.
+    long_merge: u64,
     /// Room for merging one file of the base.
     pub smallest_merge: u64,
     /// So much costs next to nothing to rewrite.
@@ -161,6 +163,7 @@ impl Sizes {
             base_job: job.max(4 * base),
             tier_job: job.max(16 * upper),
             short_job: 4 * file_bytes_max,
+            long_merge: 128 * file_bytes_max,
             smallest_merge: 4 * base,
             trifle: file_bytes_max / 64,
             slack: file_bytes_max / 4,
@@ -243,25 +246,29 @@ fn move_to_base(builder: &Builder) -> Option<Job> {
 /// goes on with the same runs, although these shrink and the oldest grows.
 fn merge_tier(builder: &Builder) -> Option<Job> {
     let (runs, trifle) = (&builder.version.runs, builder.sizes.trifle);
-    let is_tier = |window: &RangeInclusive<usize>| {
+    let sizes = |window: &RangeInclusive<usize>| {
         let range = builder.extent_of_newer(window);
-        let sizes = runs[window.clone()].iter().map(|run| run.bytes_in(&range).max(trifle));
-        growth(sizes) >= TIER_GROWTH
+        runs[window.clone()].iter().map(move |run| run.bytes_in(&range).max(trifle))
     };
+    let is_tier = |window: &RangeInclusive<usize>| growth(sizes(window)) >= TIER_GROWTH;
     // Merges into the base leave holes, so runs that are alike on the whole need not be so in a piece.
     let is_even = |job: &Job| {
         let sizes = job.merged.iter().map(|(_, files)| files.iter().map(|file| file.bytes).sum());
         job.sunk > 0 && (job.cost <= TIER_RUNS as u64 * trifle || growth(sizes) >= PIECE_GROWTH)
     };
+    let is_wide = |job: &Job| job.sunk > 0 && 2 * job.sunk >= job.cost;
     // Narrow pieces of many runs leave many small files, for which a full disk has no room.
-    let is_wide =
-        |job: &Job| builder.situation.urgency != Urgency::Full || 2 * job.sunk >= job.cost;
-    let is_good = |job: &Job| is_even(job) && is_wide(job);
+    let is_good =
+        |job: &Job| is_even(job) && (builder.situation.urgency != Urgency::Full || is_wide(job));
     (0..runs.len()).find_map(|newest| {
         // Longer windows would only make each piece narrower.
         let oldest = newest + TIER_RUNS - 1..runs.len().min(newest + 3 * TIER_RUNS);
         let mut windows = oldest.rev().map(|oldest| newest..=oldest).filter(is_tier);
-        windows.find_map(|window| builder.pieces(window).take(ATTEMPTS).find(is_good))
+        windows.find_map(|window| {
+            // A long merge always meets holes, and would never end if it left those pieces behind.
+            let is_long = sizes(&window).sum::<u64>() > builder.sizes.long_merge;
+            builder.pieces(window).take(ATTEMPTS).find(|it| is_good(it) || is_long && is_wide(it))
+        })
     })
 }
 
