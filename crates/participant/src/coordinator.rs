@@ -261,8 +261,8 @@ impl Coordinator {
         let mut request = self.agent.get(url).query_pairs(query.iter().copied());
         let mut post = self.agent.post(url).query_pairs(query.iter().copied());
         for &(name, value) in headers {
-            request = request.header(name, value);
-            post = post.header(name, value);
+            request = request.header(name, value.as_bytes());
+            post = post.header(name, value.as_bytes());
         }
         if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type")) {
             post = post.content_type("application/json");

@@ -116,7 +116,7 @@ impl Gateway {
         // These credentials are meant for us, and must not reach the site.
         parts.headers.remove(PROXY_AUTHORIZATION);
         let host = authority.as_str().rsplit('@').next().unwrap_or_default();
-        if let Ok(host) = HeaderValue::try_from(host) {
+        if let Ok(host) = HeaderValue::from_bytes(host.as_bytes()) {
             // RFC 9112, 3.2.2: the URL counts, whatever the header says.
             parts.headers.insert(HOST, host);
         }

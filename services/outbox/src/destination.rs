@@ -102,7 +102,7 @@ fn post(agent: &Agent, url: &str, login: Option<&str>, message: &Message) -> Res
         .header("underpin-topic", escape(&message.topic))
         .header("underpin-key", escape(&message.key));
     if let Some(value) = login {
-        request = request.header("authorization", value);
+        request = request.header("authorization", value.as_bytes());
     }
     let mut response =
         request.send(&message.payload).map_err(|error| Problem::Unavailable(error.to_string()))?;

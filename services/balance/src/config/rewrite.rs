@@ -46,7 +46,7 @@ impl HeaderRules {
             }
         }
         for (name, value) in self.set.iter().chain(&self.add) {
-            if HeaderValue::try_from(value).is_err() {
+            if HeaderValue::from_bytes(value.as_bytes()).is_err() {
                 return Err(format!("the value of {name} has a control character; remove it"));
             }
         }

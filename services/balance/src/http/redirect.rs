@@ -24,7 +24,7 @@ pub fn answer(route: &Route, request: &Request<Source>, status: StatusCode) -> R
     }
     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
     let location = format!("{}{path}", public.trim_end_matches('/'));
-    let Ok(location) = HeaderValue::try_from(location) else {
+    let Ok(location) = HeaderValue::from_bytes(location.as_bytes()) else {
         return text(StatusCode::BAD_REQUEST, "this path cannot be redirected\n");
     };
     let mut response = text(status, "");

@@ -114,7 +114,7 @@ impl HeaderEdits {
                 headers.remove(name);
             }
             if let Edit::Set(template) | Edit::Add(template) = edit
-                && let Ok(value) = HeaderValue::try_from(expand(template, origin))
+                && let Ok(value) = HeaderValue::try_from(expand(template, origin).into_bytes())
             {
                 headers.append(name, value);
             }

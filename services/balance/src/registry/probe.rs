@@ -253,7 +253,8 @@ async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> Outcome<String>
 
 async fn http2(stream: Stream, origin: &str, request: &HttpRequest) -> Outcome<Head> {
     let head = Request::builder().method(&*request.method).uri(format!("{origin}{}", request.path));
-    let head = request.fields().fold(head, |head, (name, value)| head.header(name, value));
+    let head =
+        request.fields().fold(head, |head, (name, value)| head.header(name, value.as_bytes()));
     let (response, _connection) = exchange(stream, head, request.body.clone().into()).await?;
     let (status, location) = (response.status(), response.headers().get(LOCATION));
     let location = location.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());

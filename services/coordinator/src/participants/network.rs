@@ -66,7 +66,7 @@ impl Network {
         for (name, value) in &txn.options.headers {
             request
                 .headers_mut()
-                .insert(HeaderName::try_from(name)?, HeaderValue::try_from(value)?);
+                .insert(HeaderName::try_from(name)?, HeaderValue::from_bytes(value.as_bytes())?);
         }
         request.headers_mut().insert(kit::OUTBOUND_HEADER, HeaderValue::from_static("coordinator"));
         let client = if address.kind == Kind::Grpc { &self.http2 } else { &self.http1 };
@@ -183,7 +183,7 @@ fn grpc_request(
         .header("te", "trailers")
         .header("grpc-timeout", format!("{}m", call.timeout_ms));
     for (name, value) in identity(txn, call) {
-        request = request.header(format!("dtm-{name}"), value);
+        request = request.header(format!("dtm-{name}"), value.as_bytes());
     }
     Ok(request.body(Full::from(frame))?)
 }

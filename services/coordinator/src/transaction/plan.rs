@@ -288,7 +288,7 @@ fn check_header(name: &str, value: &str) -> Result<()> {
         ["host", "content-length", "transfer-encoding", "connection", "upgrade", "te", "expect"];
     let problem = if http::HeaderName::try_from(name).is_err() {
         "is not a valid header name"
-    } else if http::HeaderValue::try_from(value).is_err() {
+    } else if http::HeaderValue::from_bytes(value.as_bytes()).is_err() {
         "has a value that a header cannot carry"
     } else if RESERVED.iter().any(|reserved| name.eq_ignore_ascii_case(reserved)) {
         "is set by the coordinator"

@@ -310,7 +310,8 @@ impl Extraction {
         body: Bytes,
     ) -> Result<http::Response<Bytes>, Failed> {
         let request = http::Request::builder().method(verb).uri(format!("/v1/files/s3{target}"));
-        let request = headers.iter().fold(request, |all, (name, value)| all.header(name, value));
+        let request =
+            headers.iter().fold(request, |all, (name, value)| all.header(name, value.as_bytes()));
         let request = request.header(header::CONTENT_LENGTH, body.len()).body(body);
         self.request.cluster.send(request.map_err(malformed)?, RETRY_MAX)
     }

@@ -45,5 +45,7 @@ pub fn allow(bucket: &Bucket, origin: &str, method: &str, asked: &str) -> Option
         (header::ACCESS_CONTROL_MAX_AGE, &max_age.unwrap_or_default()),
     ];
     let given = headers.into_iter().filter(|(_, value)| !value.is_empty());
-    given.map(|(name, value)| Some((name, HeaderValue::from_str(value).ok()?))).collect()
+    given
+        .map(|(name, value)| Some((name, HeaderValue::from_bytes(value.as_bytes()).ok()?)))
+        .collect()
 }

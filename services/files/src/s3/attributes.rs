@@ -59,9 +59,11 @@ pub fn build(
     let fits = size(&metadata) <= METADATA_BYTES_MAX && size(&headers) <= HEADERS_BYTES_MAX;
     ensure(fits, Code::MetadataTooLarge, why)?;
     // The fields of a form have not passed an HTTP parser.
-    let is_valid = headers.iter().all(|(_, value)| HeaderValue::try_from(value).is_ok())
+    let is_valid = headers
+        .iter()
+        .all(|(_, value)| HeaderValue::from_bytes(value.as_bytes()).is_ok())
         && metadata.iter().all(|(name, value)| {
-            HeaderName::try_from(name).is_ok() && HeaderValue::try_from(value).is_ok()
+            HeaderName::try_from(name).is_ok() && HeaderValue::from_bytes(value.as_bytes()).is_ok()
         });
     ensure(is_valid, Code::InvalidArgument, "A field is not valid as an HTTP header.")?;
     let tags = tags::of_header(tagging.unwrap_or_default())?;

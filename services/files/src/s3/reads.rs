@@ -209,7 +209,7 @@ fn override_headers(headers: &mut HeaderMap, who: &Credentials, query: Option<&s
 
 /// Sets a header of an answer, unless HTTP does not allow it.
 pub fn set(headers: &mut HeaderMap, name: &str, value: impl ToString) {
-    let value = HeaderValue::try_from(value.to_string());
+    let value = HeaderValue::try_from(value.to_string().into_bytes());
     if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), value) {
         headers.insert(name, value);
     }

@@ -71,7 +71,7 @@ pub fn check(api: &Api, head: &mut Parts, arrival: &Arrival) -> Result<(Payload,
         if !(lower.starts_with("x-amz-") || lower == "content-type" || lower == "content-md5") {
             resources.push(name.as_str());
         } else if let (Ok(name), Ok(value)) =
-            (HeaderName::try_from(lower), HeaderValue::try_from(value))
+            (HeaderName::try_from(lower), HeaderValue::from_bytes(value.as_bytes()))
         {
             head.headers.entry(name).or_insert(value);
         }

@@ -382,7 +382,7 @@ impl Client {
         let target = format!("/v1/files/{path}{separator}{query}");
         let mut built = http::Request::builder().method(method).uri(target);
         for (name, value) in headers {
-            built = built.header(name, value);
+            built = built.header(name, value.as_bytes());
         }
         let built = built.header(header::CONTENT_LENGTH, body.len()).body(body.clone());
         let built = built.map_err(|why| Error::new(Exit::Usage, "", format!("{url}: {why}")))?;

@@ -198,7 +198,7 @@ fn http_request(fields: &mut Fields, path: &str) -> Result<HttpRequest, String> 
     let headers: BTreeMap<String, Vec<String>> = fields.take("Header")?.unwrap_or_default();
     for (name, values) in headers {
         let frames = |name: HeaderName| name == "content-length" || name == "transfer-encoding";
-        let is_valid = |value: &String| HeaderValue::try_from(value).is_ok();
+        let is_valid = |value: &String| HeaderValue::from_bytes(value.as_bytes()).is_ok();
         if name.parse().map_or(true, frames) || !values.iter().all(is_valid) {
             return Err(format!("a check cannot send the header {name:?} as it is written"));
         }

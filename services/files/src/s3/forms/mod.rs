@@ -107,7 +107,8 @@ fn as_headers(api: &Api, fields: &Fields, own: &HeaderMap) -> Result<HeaderMap> 
         if name.starts_with("if-") || name.starts_with("x-amz-copy-source") {
             return Err(Error::not_implemented(&format!("the field {name} in forms")));
         } else if name.starts_with("x-amz-") && !name.starts_with("x-amz-meta-") {
-            let pair = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+            let pair =
+                HeaderName::try_from(name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
             let why = "A field is not valid as an HTTP header.";
             let (name, value) = pair.ok_or_else(|| Error::new(Code::InvalidArgument, why))?;
             headers.insert(name, value);
@@ -205,8 +206,8 @@ fn redirect(fields: &Fields) -> Result<Option<&str>> {
     let Some(url) = given.filter(|url| !url.is_empty()) else { return Ok(None) };
     let why =
         "success_action_redirect must be an absolute URL, or a path that begins with a slash.";
-    let is_valid =
-        (url.contains("://") || url.starts_with('/')) && HeaderValue::try_from(url).is_ok();
+    let is_valid = (url.contains("://") || url.starts_with('/'))
+        && HeaderValue::from_bytes(url.as_bytes()).is_ok();
     ensure(is_valid, Code::InvalidArgument, why).map(|()| Some(url.as_str()))
 }
 
