@@ -57,6 +57,13 @@ fn deep_a_node_that_was_away_for_longer_than_the_log_comes_back_by_snapshot() {
     // Frozen: its connections stay open, its memory stays old. More is written than what Raft has
     // under way to a follower (8 MiB), which it still gets when it thaws.
     cluster.freeze(away);
+    // The log is kept for a follower that catches up, until its silence is noticed.
+    for node in [leader, other] {
+        wait::until("the frozen node to count as down", wait::READY, || {
+            cluster::status(cluster.addresses()[node])
+                .filter(|it| it["nodes"][away]["live"] == false)
+        });
+    }
     set(&cluster, other, rows / 2..rows / 2 + 14_000, 3, 1_000);
     let mut conn = Conn::open(cluster.addresses()[other], Duration::from_secs(10)).unwrap();
     for key in 0..500 {
