@@ -9,9 +9,13 @@ import os
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 
+import botocore.auth
+import botocore.awsrequest
+import botocore.credentials
 import botocore.exceptions
 import pytest
-from s3 import ENDPOINTS, MIB, client, content, etag, refusal, signed
+import requests
+from s3 import ENDPOINTS, KEY, MIB, client, content, etag, refusal, signed
 
 
 def read(s3, bucket, key, **more):
@@ -119,6 +123,23 @@ def test_copies_metadata_and_tags(s3, bucket):
     assert s3.get_object_tagging(**copy)["TagSet"] == []
     grants = s3.get_object_acl(**copy)
     s3.put_object_acl(**copy, AccessControlPolicy={key: grants[key] for key in ["Grants", "Owner"]})
+
+
+def test_a_link_carries_metadata_in_its_query_and_a_header_keeps_its_accents(s3, bucket):
+    def link(method, query=""):
+        unsigned = botocore.awsrequest.AWSRequest(method, f"{ENDPOINTS[0]}/{bucket}/k{query}")
+        key = botocore.credentials.Credentials(*KEY)
+        botocore.auth.S3SigV4QueryAuth(key, "s3", "us-east-1").add_auth(unsigned)
+        return unsigned.url
+
+    # JavaScript's SDK moves such headers into the query of a link.
+    upload = link("PUT", "?x-amz-meta-author=ann")
+    disposition = 'attachment; filename="résumé.pdf"'.encode()
+    assert requests.put(upload, b"x", headers={"x-amz-meta-author": "bob"}).status_code == 403
+    assert requests.put(upload, b"x", headers={"Content-Disposition": disposition}).ok
+    found = requests.get(link("GET")).headers
+    assert found["x-amz-meta-author"] == "ann"
+    assert found["Content-Disposition"].encode("latin-1") == disposition
 
 
 def test_multipart_uploads(s3, bucket):

@@ -137,7 +137,7 @@ pub(super) struct Sizes {
     tier_job: u64,
     /// The most that the job on the last free thread reads.
     short_job: u64,
-    /// A merge of runs with more bytes than this takes many of the largest jobs.
+    /// A tier with more bytes than this is also merged where its runs differ in size.
     long_merge: u64,
     /// Room for merging one file of the base.
     pub smallest_merge: u64,
