@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn connections_share_a_rate_and_a_refusal_costs_nothing() {
-        let meter = meter(Quota { connections: 2, requests_per_s: 100, bytes_per_s: 0 });
+        let meter = meter(Quota { connections: 2, requests_per_s: 100, ..Quota::default() });
         let connect = || Arc::clone(&meter).connect(1);
         let (one, other) = (connect().unwrap(), connect().unwrap());
         assert_eq!(connect().unwrap_err().limit, Limit::Connections);

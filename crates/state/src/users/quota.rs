@@ -1,4 +1,5 @@
-//! A user's quota, as the rules `maxconnections:N`, `maxrequests:N` and `maxbytes:N` set it.
+//! A user's quota, as the rules `maxconnections:N`, `maxrequests:N`, `maxbytes:N` and
+//! `maxstatementms:N` set it.
 
 use super::RuleError;
 
@@ -11,12 +12,15 @@ pub struct Quota {
     pub requests_per_s: u64,
     /// Bytes a second, received and sent.
     pub bytes_per_s: u64,
+    /// How long one SQL statement may run. Release 0.3 disables a user who has this rule, so the
+    /// gateway refuses it until the upgrade is finalized.
+    pub statement_ms: u64,
 }
 
 impl Quota {
-    /// Whether it limits anything.
+    /// Whether it limits anything that a node counts for all protocols.
     pub fn is_set(&self) -> bool {
-        *self != Quota::default()
+        Quota { statement_ms: 0, ..*self } != Quota::default()
     }
 
     /// The names and values of the rules that make it.
@@ -32,11 +36,12 @@ impl Quota {
         Some(number.map(|number| *field = number).ok_or(RuleError::Syntax))
     }
 
-    fn fields(&mut self) -> [(&'static str, &mut u64); 3] {
+    fn fields(&mut self) -> [(&'static str, &mut u64); 4] {
         [
             ("maxconnections", &mut self.connections),
             ("maxrequests", &mut self.requests_per_s),
             ("maxbytes", &mut self.bytes_per_s),
+            ("maxstatementms", &mut self.statement_ms),
         ]
     }
 }
