@@ -84,7 +84,8 @@ pub async fn find_or_create(
     created.ok_or_else(|| Error::NotDone(format!("`{}` is being created", bucket.name())))
 }
 
-async fn look_up(
+/// The number of a bucket of any kind but a database.
+pub async fn look_up(
     link: &Link,
     bucket: &Bucket,
     timeout: Duration,

@@ -8,7 +8,7 @@
 //! | --- | --- |
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
 //! | `logs` | the creation of logs, appends and reads |
-//! | `reads` | keys, ranges and their shards, watches and the cluster's time |
+//! | `reads` | keys, ranges with their shards and sizes, watches and the cluster's time |
 //! | `writes` | commits, compare-and-set, counters and the emptying of shards |
 
 mod buckets;
@@ -150,6 +150,15 @@ impl Backend for Link {
         timeout: Duration,
     ) -> Later<Result<Vec<Shard>, Error>> {
         self.later(|link| reads::shards(link, bucket, keys, timeout))
+    }
+
+    fn sizes(
+        &self,
+        bucket: Bucket,
+        ranges: Vec<KeyRange>,
+        timeout: Duration,
+    ) -> Later<Result<Vec<u64>, Error>> {
+        self.later(|link| reads::sizes(link, bucket, ranges, timeout))
     }
 
     fn position(

@@ -1,14 +1,14 @@
 //! Requests that change nothing.
 
-use crate::buckets::find;
+use crate::buckets::{find, look_up};
 use crate::{Link, covering_prefix, failed, unexpected};
 use api::leaderless::Ask;
 use api::watch::{self, KeyChange, Seen, Watch, Watched};
 use api::{Call, Reply};
-use base::{Bytes, KeyRange, ShardId};
+use base::{Bytes, ClusterVersion, KeyRange, ShardId};
 use handle::db::{Bucket, Change, Changes, Error, Page, Position, Shard, Version, Versioned};
 use state::keyspace::row::{Kind, Row};
-use state::keyspace::sharded::is_sharded;
+use state::keyspace::sharded::{is_ordered, is_sharded};
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{self, Answer, Batch, Op, Outcome};
 use std::time::Duration;
@@ -90,6 +90,38 @@ pub async fn shards(
         shards.push(Shard { keys, leader, bytes: *bytes as u64 });
     }
     Ok(shards)
+}
+
+pub async fn sizes(
+    link: Link,
+    bucket: Bucket,
+    ranges: Vec<KeyRange>,
+    timeout: Duration,
+) -> Result<Vec<u64>, Error> {
+    if link.node.cluster_version() < ClusterVersion::V0_4 {
+        let why = "sizes are known once the upgrade is finalized; run `underpin upgrade finalize`";
+        return Err(Error::Refused(why.into()));
+    }
+    let (number, has_leader) = match find(&link, &bucket, timeout).await {
+        Ok(Some(number)) => (number, true),
+        Ok(None) => return Ok(vec![0; ranges.len()]),
+        Err(unknown @ Error::Refused(_)) => {
+            (look_up(&link, &bucket, timeout).await?.ok_or(unknown)?, false)
+        }
+        Err(error) => return Err(error),
+    };
+    if !is_ordered(number) && ranges != [KeyRange::all()] {
+        return Err(Error::Refused(format!("`{}` is not ordered", bucket.name())));
+    }
+    let request = WalkRequest { bucket: number, walk: Walk::Sizes(ranges) };
+    let call = match has_leader {
+        true => Call::Walk(request),
+        false => Call::Leaderless(Box::new(Ask::Walk(request))),
+    };
+    match link.call(call, timeout).await? {
+        Reply::Walk(WalkReply::Sizes(sizes)) => Ok(sizes),
+        other => Err(unexpected(&other)),
+    }
 }
 
 /// What [`Ask::ShardsOf`] answers.

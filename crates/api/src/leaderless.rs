@@ -1,8 +1,9 @@
 //! What clients want of buckets without a leader, and of all buckets at once.
 
-use base::{Bytes, KeyRange, NodeId};
+use base::{Bytes, KeyRange, NodeId, ShardId};
 use state::kv::scan::WalkRequest;
 use state::kv::{Bucket, Op};
+use std::collections::BTreeMap;
 
 /// What a client wants of them. Answers are as those of [`Call::Kv`](super::Call::Kv).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +44,11 @@ pub enum Ask {
     ResumeTree(u64),
     /// What that node has of it: [`SnapshotStep`](state::kv::scan::SnapshotStep).
     Of(NodeId, WalkRequest),
+    /// The keys that these shards of a bucket have changed after these versions, or else only the
+    /// versions of all its shards. Answers of each shard its number, its next version, and a list of
+    /// keys, each with the size of its string or with nil for a collection. A shard that does not
+    /// remember all its changes is left out.
+    ChangedKeys(Bucket, Option<BTreeMap<ShardId, u64>>),
 }
 
 /// The shards without keys that pause for a snapshot too, once all nodes support that.

@@ -50,6 +50,25 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Ok(vec![Shard { keys, leader: None, bytes: 0 }]) })
     }
 
+    /// See [`Database::sizes`](super::Database::sizes). This default reads all the keys.
+    fn sizes(
+        &self,
+        bucket: Bucket,
+        ranges: Vec<KeyRange>,
+        timeout: Duration,
+    ) -> Later<Result<Vec<u64>, Error>> {
+        let scan = |keys| self.scan(bucket.clone(), keys, usize::MAX, timeout);
+        let pages = Vec::from_iter(ranges.into_iter().map(scan));
+        Box::pin(async {
+            let mut sizes = Vec::new();
+            for page in pages {
+                let entries = page.await?.entries.into_iter();
+                sizes.push(entries.map(|(key, value)| (key.len() + value.len()) as u64).sum());
+            }
+            Ok(sizes)
+        })
+    }
+
     /// How far the logs are that hold a range.
     fn position(
         &self,

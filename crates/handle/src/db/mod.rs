@@ -68,6 +68,8 @@ const CLOCK_READING_LASTS: Duration = Duration::from_secs(5);
 /// The most entries that one request of a range read asks for. A node also ends a page after a few
 /// megabytes.
 const PAGE_ENTRIES: usize = 4_096;
+/// How many ranges one request for sizes names.
+const SIZE_RANGES: usize = 1_000;
 /// How many keys one transaction of a range delete removes.
 const DELETE_ENTRIES: usize = 500;
 /// The key that probes ask for. It never exists.
@@ -262,6 +264,31 @@ impl Database {
                 self.backend.shards(bucket.clone(), range.keys.clone(), time_left)
             })
             .await
+        })
+    }
+
+    /// The bytes that one replica stores for each of these ranges, before compression: keys, values and
+    /// 35 bytes for each key. A size of up to 64 KiB is exact. Larger ones are estimates from the
+    /// metadata of the tables' files, so the cost does not grow with the data.
+    ///
+    /// The bucket may be of any kind, also a leaderless one. Unless it is ordered, the only range is
+    /// [`KeyRange::all`].
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Refused`] until an upgrade from 0.3 is finalized.
+    pub fn sizes<'a>(
+        &'a self,
+        bucket: &'a Bucket,
+        ranges: &'a [KeyRange],
+    ) -> Pending<'a, Result<Vec<u64>, Error>> {
+        Box::pin(async move {
+            let mut sizes = Vec::with_capacity(ranges.len());
+            for some in ranges.chunks(SIZE_RANGES) {
+                let ask = |time_left| self.backend.sizes(bucket.clone(), some.to_vec(), time_left);
+                sizes.extend(self.read(ask).await?);
+            }
+            Ok(sizes)
         })
     }
 

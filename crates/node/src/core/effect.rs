@@ -6,6 +6,7 @@ use base::{Bytes, Incarnation, KeyRange, NodeId};
 use std::collections::BTreeMap;
 use storage::directory::Identity;
 pub use storage::disk::Room;
+use storage::engine::Pinned;
 use storage::tables::{RangeLimit, RangeSlice, Tables, TablesError};
 
 /// What a node starts from, read by its driver from the data directory: first the tables are
@@ -190,6 +191,8 @@ pub enum Fetch {
     },
     /// A slice of a client's range read, which is merged with the memtables too.
     Walk(Box<RangeRead>),
+    /// The sizes of some slices, with the memtables.
+    Sizes(Vec<Pinned>),
 }
 
 impl Fetch {
@@ -205,6 +208,9 @@ impl Fetch {
                 let generation = read.rows.generation();
                 Fetched::Walk(Box::new(read.run(Some((tables, generation)))?))
             }
+            Fetch::Sizes(slices) => {
+                Fetched::Sizes(slices.iter().map(|it| it.size(tables)).collect::<Result<_, _>>()?)
+            }
         })
     }
 }
@@ -218,6 +224,8 @@ pub enum Fetched {
     Range(RangeSlice),
     /// The walk after its slice.
     Walk(Box<Walked>),
+    /// One per slice, in order.
+    Sizes(Vec<u64>),
     /// A table is damaged; the message says which and what to do. The node stops.
     Damaged(String),
 }

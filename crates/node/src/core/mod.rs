@@ -178,6 +178,8 @@ pub(crate) struct Core {
     pub position: Stamp,
     /// How many replicas share this node.
     pub shards_here: usize,
+    /// How many of them remember more changes than their even share.
+    pub history_borrowers: usize,
     /// What was done since the driver last asked.
     pub work: Work,
     /// Requests whose steps are noted.
@@ -250,6 +252,7 @@ impl Core {
             answered_bytes: 0,
             position: Stamp(0),
             shards_here: 0,
+            history_borrowers: 0,
             stopping: false,
             scratch: Writer::new(),
             engine_key: Vec::new(),

@@ -203,13 +203,14 @@ impl Node {
             }
             Purpose::Settle(name) => cx.settled(name, shard, result.is_ok()),
             Purpose::Outcome(name, of) => tasks.recovery.told_outcome(cx, name, of, result),
-            Purpose::Count(id) => tasks.counts.answered(cx, id, result),
+            Purpose::Sum(id) => tasks.sums.answered(cx, id, shard, result),
             Purpose::Watch(id) => tasks.watches.answered(cx, id, shard, result),
             Purpose::Scan(id) => tasks.scans.answered(cx, id, result),
             Purpose::SnapshotRead(id, name) => {
                 tasks.snapshot_reads.answered(cx, (id, name), shard, result)
             }
             Purpose::ResumeTree(origin) => snapshot_read::tree_resumed(cx, origin, &result),
+            Purpose::ChangedKeys(id) => tasks.changed_keys.answered(cx, id, shard, result),
             Purpose::Split(to, name, step) => {
                 tasks.splits.answered(cx, (to, name), step, result);
                 tasks.splits.shrunk.drain(..).for_each(|shard| tasks.split_points.remeasure(shard));

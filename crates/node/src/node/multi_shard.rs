@@ -5,12 +5,13 @@ use super::Node;
 use crate::core::Origin;
 use crate::router::Route;
 use crate::router::streams::{OUTCOME_PATIENCE, bulky_bytes};
+use crate::tasks::sums::is_sum;
 use crate::tasks::{Purpose, watch};
 use api::{Call, Reply, Request};
 use base::{ConnId, Failure, KeyRange, NotDone, Refusal, Stamp};
 use state::keyspace::sharded::at_position;
 use state::kv;
-use state::kv::scan::{Walk, WalkRequest};
+use state::kv::scan::WalkRequest;
 
 impl Node {
     pub(super) fn advance_multi_shard(&mut self) {
@@ -68,7 +69,7 @@ impl Node {
                 }
                 true
             }
-            (Call::Walk(WalkRequest { bucket, walk: Walk::Count }), Ok(Route::Several)) => {
+            (Call::Walk(WalkRequest { bucket, walk }), Ok(Route::Several)) if is_sum(walk) => {
                 !cluster.hold_range(*bucket, &KeyRange::all(), now)
             }
             (Call::Watch(watch), Ok(Route::Several)) => {
@@ -81,9 +82,7 @@ impl Node {
     fn start_task(&mut self, request: Request) {
         let client = (Origin::Client(request.conn, request.seq), request.deadline);
         self.with_tasks(|tasks, cx| match request.call {
-            Call::Walk(WalkRequest { bucket, walk: Walk::Count }) => {
-                tasks.counts.begin(cx, client, bucket);
-            }
+            Call::Walk(walk) if is_sum(&walk.walk) => tasks.sums.begin(cx, client, walk),
             Call::Walk(walk) => tasks.scans.begin(cx, client, walk),
             Call::Watch(watch) => tasks.watches.begin(cx, client, *watch),
             _ => tasks.transactions.begin(cx, request),

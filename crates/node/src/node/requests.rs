@@ -197,6 +197,7 @@ impl Node {
             Ask::Snapshot(also) => tasks.snapshot_reads.begin(cx, client, also),
             Ask::ResumeTree(name) => snapshot_read::resume_tree(cx, client, name),
             Ask::Of(node, walk) => leaderless::read_view(cx, client, node, walk),
+            Ask::ChangedKeys(bucket, after) => tasks.changed_keys.begin(cx, client, bucket, after),
             Ask::Held(bucket) => leaderless::count_held(cx, client, bucket),
             Ask::Walk(walk) => tasks.leaderless.scan(cx, client, walk),
             Ask::Do { bucket, op, quorum } => {

@@ -161,8 +161,9 @@ impl Data {
         self.machine.note(changes);
     }
 
-    pub(super) fn trim_history(&mut self, core: &Core) {
-        self.history.trim(history::share(self.descriptor.shard, core.shards_here));
+    pub(super) fn trim_history(&mut self, core: &mut Core) {
+        let share = history::share(self.descriptor.shard, core.shards_here);
+        self.history.trim(share, Stamp(core.now.wall.0), &mut core.history_borrowers);
     }
 
     /// Forgets the history, since rows have changed that it has not seen.

@@ -18,6 +18,11 @@ use std::time::Duration;
 const HISTORY_BYTES_MAX: usize = 16 << 20;
 /// The same for all shards of a node together that are of buckets with their own.
 const SHARED_BYTES: usize = 64 << 20;
+/// Busy shards share so many bytes more, since an even share among thousands is gone in a moment.
+const LOANS_BYTES: usize = 32 << 20;
+/// A shard borrows only up to this size, and only for changes that are not older than this.
+const LOAN_BYTES_MAX: usize = 4 << 20;
+const LOAN_LASTS: u64 = 10 * base::time::SECOND;
 /// What a change takes besides its key and its row.
 const CHANGE_BYTES: usize = 96;
 /// Bytes that one answer tells; what is left comes with the next.
@@ -53,6 +58,8 @@ pub(super) struct History {
     bytes: usize,
     /// Changes up to here may be forgotten.
     forgotten: Stamp,
+    /// Whether it had more than its share when it was last trimmed.
+    is_borrowing: bool,
     watchers: Watchers,
 }
 
@@ -92,17 +99,28 @@ impl History {
     pub fn forget(&mut self, until: Stamp) {
         let mut watchers = std::mem::take(&mut self.watchers);
         watchers.woken.extend(watchers.all.keys());
-        *self = History { watchers, ..History::from(until) };
+        *self = History { watchers, is_borrowing: self.is_borrowing, ..History::from(until) };
     }
 
-    /// Forgets the oldest changes beyond so many bytes.
-    pub fn trim(&mut self, bytes: usize) {
+    pub fn is_borrowing(&self) -> bool {
+        self.is_borrowing
+    }
+
+    /// Forgets the oldest changes beyond its share of so many `bytes`, unless they are recent and fit
+    /// into a loan. `borrowers` counts the node's shards that have one.
+    pub fn trim(&mut self, bytes: usize, now: Stamp, borrowers: &mut usize) {
+        let others = borrowers.saturating_sub(self.is_borrowing.into());
+        let with_loan = (bytes + LOANS_BYTES / (others + 1)).min(LOAN_BYTES_MAX);
+        let recent = Stamp(now.0.saturating_sub(LOAN_LASTS));
         while self.bytes > bytes
+            && (self.bytes > with_loan || self.changes.front().is_some_and(|it| it.at < recent))
             && let Some(oldest) = self.changes.pop_front()
         {
             self.bytes -= oldest.bytes();
             self.forgotten = oldest.at;
         }
+        self.is_borrowing = self.bytes > bytes;
+        *borrowers = others + usize::from(self.is_borrowing);
         if self.changes.capacity() > 4 * self.changes.len().max(bytes / CHANGE_BYTES) {
             self.changes.shrink_to_fit();
         }
@@ -375,12 +393,25 @@ mod tests {
     }
 
     #[test]
+    fn a_busy_shard_among_thousands_keeps_its_recent_changes_while_few_others_are_busy() {
+        let (mut history, share, mut borrowers) = (History::from(Stamp(0)), 16 << 10, 0);
+        (1..=1_000).for_each(|at| history.note(Stamp(at), &vec![put("a", 1 << 10)]));
+        history.trim(share, Stamp(LOAN_LASTS), &mut borrowers);
+        assert_eq!((history.forgotten, borrowers), (Stamp(0), 1));
+        borrowers = 1_024;
+        history.trim(share, Stamp(LOAN_LASTS), &mut borrowers);
+        assert!(share < history.bytes && history.bytes <= share + LOANS_BYTES / 1_024);
+        history.trim(share, Stamp(2 * LOAN_LASTS), &mut borrowers);
+        assert!(history.bytes <= share && borrowers == 1_023);
+    }
+
+    #[test]
     fn who_comes_from_too_far_back_or_meets_an_emptied_bucket_reads_again() {
         let mut history = History::from(Stamp(0));
         for at in 1..=40 {
             history.note(Stamp(at), &vec![put("a", 1 << 20)]);
         }
-        history.trim(HISTORY_BYTES_MAX);
+        history.trim(HISTORY_BYTES_MAX, Stamp(40), &mut 0);
         assert!(history.bytes <= HISTORY_BYTES_MAX);
         assert!(history.tell(&prefix("a"), Stamp(1), Stamp(40)).read_again);
         history.note(Stamp(41), &vec![Change::Reset(row::space(Bucket(0))), put("a", 1)]);

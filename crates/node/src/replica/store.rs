@@ -321,7 +321,12 @@ impl Store {
     }
 
     /// Trims the histories of idle shards too, since their shares shrink as the node gains shards.
-    pub fn trim_histories(&mut self, core: &Core, round: &BTreeSet<ShardId>) {
+    pub fn trim_histories(&mut self, core: &mut Core, round: &BTreeSet<ShardId>) {
+        // A replica may have left with its loan.
+        if core.history_borrowers > 0 {
+            let borrowers = self.replicas.values().filter(|it| it.data.history.is_borrowing());
+            core.history_borrowers = borrowers.count();
+        }
         for id in round {
             if let Some(replica) = self.replicas.get_quietly(id) {
                 replica.data.trim_history(core);
@@ -379,6 +384,9 @@ impl Store {
             }
             (FetchPurpose::Slice { scan }, Fetched::Walk(walked)) => {
                 self.scans.walked(core, scan, *walked);
+            }
+            (FetchPurpose::Slice { scan }, Fetched::Sizes(sizes)) => {
+                self.scans.sized(core, scan, &sizes);
             }
             (FetchPurpose::Slice { scan }, Fetched::Keys(rows)) => {
                 self.scans.found(core, scan, rows)

@@ -7,8 +7,8 @@
 //! | --- | --- |
 //! | `context`, `purpose` | what a task can do, and how an answer finds its task |
 //! | `transaction` | requests that read or write keys of several shards |
-//! | `count`, `scan`, `watch` | `DBSIZE`, scans and watches of a sharded bucket |
-//! | `snapshot_read` | a consistent snapshot of all shards |
+//! | `sums`, `scan`, `watch` | `DBSIZE`, sizes, scans and watches of a sharded bucket |
+//! | `snapshot_read`, `changed_keys` | a consistent snapshot of all shards, and which keys have changed since |
 //! | `split`, `split_points` | moving keys in a split or a merge, and when and where to split |
 //! | `failover` | the outcome of a forwarded write whose answer was lost |
 //! | `leaderless` | buckets without a leader |
@@ -18,8 +18,8 @@
 //! | `disaster_recovery` | going on after a majority is lost |
 
 pub mod catalog;
+mod changed_keys;
 mod context;
-mod count;
 pub mod disaster_recovery;
 pub mod failover;
 pub mod ids;
@@ -31,6 +31,7 @@ mod scan;
 pub mod snapshot_read;
 mod split;
 pub mod split_points;
+pub mod sums;
 pub mod transaction;
 pub mod tree;
 pub mod watch;
@@ -46,10 +47,11 @@ use base::{Failure, Mono, NotDone, Refusal};
 pub(crate) struct Tasks {
     pub transactions: transaction::Transactions,
     pub recovery: transaction::Recovery,
-    pub counts: count::Counts,
+    pub sums: sums::Sums,
     pub scans: scan::Scans,
     pub watches: watch::Watches,
     pub snapshot_reads: snapshot_read::SnapshotReads,
+    pub changed_keys: changed_keys::ChangedKeys,
     pub splits: split::Splits,
     pub split_points: split_points::SplitPoints,
     pub in_doubt: failover::InDoubtWrites,
@@ -66,10 +68,11 @@ impl Tasks {
         Tasks {
             transactions: Default::default(),
             recovery: Default::default(),
-            counts: Default::default(),
+            sums: Default::default(),
             scans: Default::default(),
             watches: Default::default(),
             snapshot_reads: Default::default(),
+            changed_keys: Default::default(),
             splits: Default::default(),
             split_points: Default::default(),
             in_doubt: Default::default(),

@@ -14,13 +14,14 @@ pub(crate) enum Purpose {
     Settle(TransactionId),
     /// The coordinator is asked for the outcome of a transaction that this participant has prepared.
     Outcome(TransactionId, ShardId),
-    Count(u64),
+    Sum(u64),
     Watch(u64),
     Scan(u64),
     /// The second number is the name of the attempt.
     SnapshotRead(u64, u64),
     /// The end of the tree's pause for a client's snapshot.
     ResumeTree(Origin),
+    ChangedKeys(u64),
     /// A step in moving one batch of keys to this shard.
     Split(ShardId, TransactionId, split::SplitStep),
     /// The size of a shard.

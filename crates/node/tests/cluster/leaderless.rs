@@ -10,7 +10,7 @@ use state::meta::{BucketRecord, Command, Members};
 
 const SECOND: u64 = 1_000 * MILLISECOND;
 
-fn cluster(nodes: u64) -> (Cluster, Bucket) {
+pub fn cluster(nodes: u64) -> (Cluster, Bucket) {
     cluster_with(nodes, false)
 }
 

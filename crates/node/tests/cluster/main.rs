@@ -32,6 +32,7 @@ mod read_order;
 mod recover;
 mod replicas;
 mod sharded;
+mod sizes;
 mod slow_scans;
 mod snapshot_reads;
 mod stopping;

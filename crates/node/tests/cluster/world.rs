@@ -266,7 +266,7 @@ impl Cluster {
                 let delay = match &asked {
                     Fetch::Range { .. } => self.range_delay,
                     Fetch::Keys { keys, .. } => self.key_delay * keys.len() as u64,
-                    Fetch::Walk(_) => 0,
+                    Fetch::Walk(_) | Fetch::Sizes(_) => 0,
                 };
                 let fetched = self.fetch(id, asked);
                 self.send(soon + delay, id, Input::Fetched(fetch, fetched));

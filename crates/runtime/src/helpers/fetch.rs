@@ -78,7 +78,7 @@ impl Line {
     fn join(&mut self, job: Job) {
         match job.1 {
             Fetch::Keys { .. } => self.keys.push_back(job),
-            Fetch::Range { .. } | Fetch::Walk(_) => self.ranges.push_back(job),
+            Fetch::Range { .. } | Fetch::Walk(_) | Fetch::Sizes(_) => self.ranges.push_back(job),
         }
     }
 }

@@ -116,6 +116,8 @@ impl ShadowTables {
                 }
                 _ => None,
             },
+            // Estimates depend on the files.
+            Fetch::Sizes(_) => None,
         })
     }
 }
@@ -126,7 +128,7 @@ fn without_tombstones(fetched: &Fetched) -> Fetched {
     match &mut fetched {
         Fetched::Range(slice) => slice.tombstones = 0,
         Fetched::Walk(walked) => walked.passed = Default::default(),
-        Fetched::Keys(_) | Fetched::Damaged(_) => {}
+        Fetched::Keys(_) | Fetched::Sizes(_) | Fetched::Damaged(_) => {}
     }
     fetched
 }

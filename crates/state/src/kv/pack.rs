@@ -814,6 +814,11 @@ impl WalkRequest {
                 out.varint(*bytes);
             }
             Walk::Measure => out.u8(8),
+            Walk::Sizes(ranges) => {
+                out.u8(12);
+                out.u32(ranges.len() as u32);
+                ranges.iter().for_each(|range| encode_range(range, out));
+            }
             Walk::Snapshot { view, step } => {
                 out.u8(9);
                 out.u64(*view);
@@ -858,6 +863,9 @@ impl WalkRequest {
                 count: reader.varint()?,
                 goes_on: reader.bool()?,
             },
+            12 => Walk::Sizes(
+                (0..reader.count(2)?).map(|_| decode_range(reader)).collect::<Result<_, _>>()?,
+            ),
             seen => return Err(DecodeError::unknown("walk", seen)),
         };
         Ok(WalkRequest { bucket, walk })
@@ -947,6 +955,11 @@ impl WalkReply {
                 out.varint(*keys);
                 out.option(middle.as_ref(), |out, key| out.blob(key));
             }
+            WalkReply::Sizes(sizes) => {
+                out.u8(7);
+                out.u32(sizes.len() as u32);
+                sizes.iter().for_each(|bytes| out.varint(*bytes));
+            }
             WalkReply::Opened { node, shards } => {
                 out.u8(5);
                 out.u64(node.0);
@@ -992,6 +1005,9 @@ impl WalkReply {
                 }
                 WalkReply::Part { next, found }
             }
+            7 => WalkReply::Sizes(
+                (0..reader.count(1)?).map(|_| reader.varint()).collect::<Result<_, _>>()?,
+            ),
             seen => return Err(DecodeError::unknown("walk reply", seen)),
         })
     }

@@ -72,6 +72,10 @@ pub enum Walk {
     },
     /// How much there is. Answers [`WalkReply::Measured`].
     Measure,
+    /// About how many bytes one replica stores for each of these ranges, before compression. Only an
+    /// ordered bucket has other ranges than all keys, and only that one counts the pages of large
+    /// collections. Answers [`WalkReply::Sizes`]. It is of version 0.4.
+    Sizes(Vec<KeyRange>),
     /// Something about a view that many shards have of one moment.
     Snapshot {
         /// The view's name.
@@ -180,6 +184,8 @@ pub enum WalkReply {
         /// Where keys are being appended. It is not sent to other nodes.
         growth: Option<Box<Growth>>,
     },
+    /// The bytes of each range.
+    Sizes(Vec<u64>),
     /// A page of a copy.
     Copy {
         /// The moment's name for the next page, not above 2^53; 0 if it is no longer known, and nothing

@@ -236,7 +236,7 @@ impl Walker {
         let row = Row::of_table(&RowKey { space: self.space(), key: place.clone() }, row);
         let live = row.live(self.applied);
         match &self.request.walk {
-            Walk::Range { .. } | Walk::Reverse { .. } | Walk::Rows { .. } => {}
+            Walk::Range { .. } | Walk::Reverse { .. } | Walk::Rows { .. } | Walk::Sizes(_) => {}
             Walk::Measure => {
                 self.sample(&key, row.stamp);
                 self.looked += 1;

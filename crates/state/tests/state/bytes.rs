@@ -238,6 +238,7 @@ fn outcomes_failures_and_walks_are_read_back() {
         Walk::Count,
         Walk::Reverse { range: base::KeyRange::of_prefix(b"a"), count: 3, goes_on: true },
         Walk::Any { from: 7 },
+        Walk::Sizes(vec![base::KeyRange::of_prefix(b"a"), base::KeyRange::all()]),
         Walk::Copy { view: 5, cursor: Cursor(9) },
     ] {
         let request = WalkRequest { bucket: Bucket(3), walk };
@@ -249,7 +250,8 @@ fn outcomes_failures_and_walks_are_read_back() {
     let found = vec![found(None, None), found(Some(b("v")), Some(8))];
     let dumped = Found { dumped: true, ..found[1].clone() };
     let copy = WalkReply::Copy { view: 5, shard: ShardId(2), next: Cursor(4), found: vec![dumped] };
-    for reply in [WalkReply::Page { next: Cursor(4), found }, WalkReply::Count(3), copy] {
+    let sizes = WalkReply::Sizes(vec![0, 1 << 40]);
+    for reply in [WalkReply::Page { next: Cursor(4), found }, WalkReply::Count(3), copy, sizes] {
         let mut out = Writer::new();
         reply.encode(&mut out);
         assert_eq!(WalkReply::decode(&mut Reader::new(out.finish())), Ok(reply));

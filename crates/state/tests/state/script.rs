@@ -440,6 +440,7 @@ fn say_walk(reply: &WalkReply) -> String {
         WalkReply::Count(count) => count.to_string(),
         WalkReply::Range { .. }
         | WalkReply::Measured { .. }
+        | WalkReply::Sizes(_)
         | WalkReply::Opened { .. }
         | WalkReply::Part { .. } => unreachable!("no story asks for it"),
         WalkReply::Page { next, found } | WalkReply::Copy { next, found, .. } => {

@@ -8,11 +8,14 @@
 
 use super::gaps::{Gap, INNER_MIN, LEADING_MIN};
 use super::{Engine, FrozenMemtable, Limit, ViewId};
-use crate::tables::{Direction, Tables, TablesError};
+use crate::tables::{Direction, Tables, TablesError, row_bytes};
 use base::{Key, KeyRange};
 use bytes::Bytes;
 use std::iter::Peekable;
 use std::sync::Arc;
+
+/// The size of a slice with no more bytes than this is exact.
+const EXACT_BYTES_MAX: u64 = 64 << 10;
 
 /// The next slice of a range as a view sees it. The view must stay open until it has been read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,6 +117,11 @@ impl Pinned {
         self.active.len()
     }
 
+    /// Where the rest of the range begins, or ends if it is read backwards.
+    pub fn boundary(&self) -> Option<&Key> {
+        self.boundary.as_ref()
+    }
+
     /// Whether there is nothing else to read.
     pub fn is_all_active(&self) -> bool {
         self.generation == 0 && self.frozen.is_empty()
@@ -128,14 +136,7 @@ impl Pinned {
         tables: Option<(&dyn Tables, u64)>,
         take: impl FnMut(&Key, &Bytes) -> bool,
     ) -> Result<(Option<Key>, Passed), TablesError> {
-        let active: Rows = Box::new(self.active.iter().map(|(key, value)| (key, value.as_ref())));
-        let frozen = self.frozen.iter().map(|frozen| -> Rows {
-            let rows = frozen.table.range_towards(&self.range, self.direction, self.seq);
-            Box::new(rows.filter_map(|(key, version)| Some((key, version?.as_ref()))))
-        });
-        let mut sources: Vec<_> =
-            [active].into_iter().chain(frozen).map(Iterator::peekable).collect();
-        sources.retain_mut(|source| source.peek().is_some());
+        let sources = self.memtables();
         let (direction, limit, taken) = (self.direction, self.limit, Taken::default());
         let (first, last) = (Some(self.range.start.clone()), self.range.end.clone());
         let (first, last) =
@@ -159,6 +160,38 @@ impl Pinned {
             merge.run.keep(end.clone(), direction);
         }
         Ok((merge.boundary.or_else(|| self.boundary.clone()), merge.run.passed))
+    }
+
+    /// The [bytes](row_bytes) of all its rows, whatever its limit is. It reads a few of them, and has the
+    /// tables estimate any more. The slice must lie in one data id, and be read forwards.
+    pub fn size(&self, tables: &dyn Tables) -> Result<u64, TablesError> {
+        let mut bytes = 0;
+        let (rest, _) = self.read(Some((tables, self.generation)), |key, value| {
+            bytes += row_bytes(key, value);
+            bytes <= EXACT_BYTES_MAX
+        })?;
+        if rest == self.boundary {
+            return Ok(bytes);
+        }
+        let mut sources = self.memtables();
+        let mut rows = std::iter::from_fn(|| next_in_memory(&mut sources, self.direction, None));
+        match self.generation {
+            0 => Ok(rows.filter_map(|(key, value)| Some(row_bytes(key, value?))).sum()),
+            generation => tables.estimate(&self.range, generation, &mut rows),
+        }
+    }
+
+    /// The rows of each memtable that has some, the newest first.
+    fn memtables(&self) -> Vec<Peekable<Rows<'_>>> {
+        let active: Rows = Box::new(self.active.iter().map(|(key, value)| (key, value.as_ref())));
+        let frozen = self.frozen.iter().map(|frozen| -> Rows {
+            let rows = frozen.table.range_towards(&self.range, self.direction, self.seq);
+            Box::new(rows.filter_map(|(key, version)| Some((key, version?.as_ref()))))
+        });
+        let mut sources: Vec<_> =
+            [active].into_iter().chain(frozen).map(Iterator::peekable).collect();
+        sources.retain_mut(|source| source.peek().is_some());
+        sources
     }
 }
 
@@ -239,11 +272,12 @@ struct Merge<'a, F> {
     take: F,
 }
 
-impl<'a, F: FnMut(&Key, &Bytes) -> bool> Merge<'a, F> {
+impl<F: FnMut(&Key, &Bytes) -> bool> Merge<'_, F> {
     /// Visits all rows up to and including the tables' next one, or all if the tables have no more.
     /// Returns whether the merge goes on.
     fn advance_to(&mut self, below: Option<(&Key, Option<&Bytes>)>) -> bool {
-        while let Some((key, value)) = self.next_in_memory(below.map(|(key, _)| key)) {
+        let last = below.map(|(key, _)| key);
+        while let Some((key, value)) = next_in_memory(&mut self.sources, self.direction, last) {
             let goes_on = self.visit(key, value);
             if !goes_on || below.is_some_and(|(hidden, _)| hidden == key) {
                 return goes_on;
@@ -258,19 +292,6 @@ impl<'a, F: FnMut(&Key, &Bytes) -> bool> Merge<'a, F> {
         true
     }
 
-    /// The newest version of the memtables' next row, unless that row comes after `last`.
-    fn next_in_memory(&mut self, last: Option<&Key>) -> Option<(&'a Key, Option<&'a Bytes>)> {
-        let direction = self.direction;
-        let heads = self.sources.iter_mut().filter_map(|source| source.peek().copied());
-        let (key, value) = heads
-            .reduce(|newer, older| if direction.precedes(older.0, newer.0) { older } else { newer })
-            .filter(|(key, _)| last.is_none_or(|last| !direction.precedes(last, key)))?;
-        for source in &mut self.sources {
-            source.next_if(|(head, _)| *head == key);
-        }
-        Some((key, value))
-    }
-
     fn visit(&mut self, key: &Key, value: Option<&Bytes>) -> bool {
         if self.taken.has_reached(self.limit) || value.is_some_and(|it| !(self.take)(key, it)) {
             self.boundary = Some(self.direction.boundary_before(key));
@@ -283,4 +304,20 @@ impl<'a, F: FnMut(&Key, &Bytes) -> bool> Merge<'a, F> {
         }
         true
     }
+}
+
+/// The newest version of the memtables' next row, unless that row comes after `last`.
+fn next_in_memory<'a>(
+    sources: &mut [Peekable<Rows<'a>>],
+    direction: Direction,
+    last: Option<&Key>,
+) -> Option<(&'a Key, Option<&'a Bytes>)> {
+    let heads = sources.iter_mut().filter_map(|source| source.peek().copied());
+    let (key, value) = heads
+        .reduce(|newer, older| if direction.precedes(older.0, newer.0) { older } else { newer })
+        .filter(|(key, _)| last.is_none_or(|last| !direction.precedes(last, key)))?;
+    for source in sources {
+        source.next_if(|(head, _)| *head == key);
+    }
+    Some((key, value))
 }

@@ -1,14 +1,11 @@
 //! A table file: its rows, and what the planner knows of them.
 
 use super::summary::Summary;
-use super::{DATA_ID_BYTES, Direction, TablesError};
+use super::{DATA_ID_BYTES, Direction, TablesError, row_bytes};
 use base::{Key, KeyRange};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
-
-/// About what a row takes in a file besides its key and its value.
-const ROW_OVERHEAD_BYTES: u64 = 8;
 
 /// A row of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +20,7 @@ pub(super) struct Row {
 impl Row {
     /// About what it takes in a file that is not compressed.
     pub fn bytes(&self) -> u64 {
-        ROW_OVERHEAD_BYTES + (self.key.len() + self.value.as_ref().map_or(0, Bytes::len)) as u64
+        row_bytes(&self.key, self.value.as_deref().unwrap_or_default())
     }
 }
 
@@ -38,6 +35,9 @@ pub(super) trait Content: Send + Sync {
 
     /// The rows of a range, through the block cache.
     fn range(&self, range: &KeyRange, direction: Direction) -> Rows<'_>;
+
+    /// About the share of its bytes, from 0 to 1, that the rows before a key take.
+    fn share_before(&self, key: &[u8]) -> Result<f64, TablesError>;
 
     /// All rows in ascending order, past the block cache.
     fn scan(&self) -> Rows<'_> {
@@ -60,6 +60,10 @@ impl Content for Released {
 
     fn range(&self, _: &KeyRange, _: Direction) -> Rows<'_> {
         Box::new(std::iter::once(Err(TablesError::Released { file: self.0 })))
+    }
+
+    fn share_before(&self, _: &[u8]) -> Result<f64, TablesError> {
+        Err(TablesError::Released { file: self.0 })
     }
 }
 

@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | `file`, `summary`, `version` | a file, what it holds of each data id, and the stack of sorted runs |
 //! | `store`, `merged` | the versions that may be read, reads, and the publishing of changes |
+//! | `estimate` | the size of a range, from the files' metadata |
 //! | `planner` | which files to merge next |
 //! | `output`, `merge` | how flushes and merges write their files |
 //! | `upkeep`, `space`, `scrub` | when all that is done, the disk's space, and the search for damage |
@@ -23,6 +24,7 @@
 
 #[cfg(test)]
 mod driver;
+mod estimate;
 mod file;
 #[cfg(test)]
 mod full;
@@ -64,6 +66,12 @@ pub const DATA_ID_BYTES: usize = 8;
 /// The data id that a row key begins with; `None` if it is too short to have one.
 pub fn data_id(key: &[u8]) -> Option<u64> {
     key.first_chunk::<DATA_ID_BYTES>().map(|id| u64::from_be_bytes(*id))
+}
+
+/// About what a row takes in a file that is not compressed.
+pub fn row_bytes(key: &[u8], value: &[u8]) -> u64 {
+    const OVERHEAD_BYTES: usize = 8;
+    (OVERHEAD_BYTES + key.len() + value.len()) as u64
 }
 
 /// A sorted run: rows in strictly ascending order of their keys; `None` deletes the row.
@@ -324,6 +332,17 @@ pub trait Tables: Send + Sync {
             true
         })?;
         Ok(slice)
+    }
+
+    /// About the bytes of the rows that a range of one data id has as of `generation`, if the `newer`
+    /// rows of that range lie on top. It counts them before compression, and reads only a sample.
+    fn estimate(
+        &self,
+        range: &KeyRange,
+        generation: u64,
+        newer: Run<'_, '_>,
+    ) -> Result<u64, TablesError> {
+        estimate::size(&*self.store().version(generation)?, range, newer)
     }
 
     /// Gives up what nobody reads any more.

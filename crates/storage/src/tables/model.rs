@@ -283,4 +283,9 @@ impl Content for Sorted {
             Direction::Backward => Box::new(rows.rev().map(Ok)),
         }
     }
+
+    fn share_before(&self, key: &[u8]) -> Result<f64, TablesError> {
+        let bytes = |rows: &[Row]| rows.iter().map(Row::bytes).sum::<u64>() as f64;
+        Ok(bytes(&self.0[..self.0.partition_point(|row| *row.key < *key)]) / bytes(&self.0))
+    }
 }

@@ -112,7 +112,7 @@ impl Store {
 
     // ---- reads
 
-    fn version(&self, asked: u64) -> Result<Arc<Version>, TablesError> {
+    pub(super) fn version(&self, asked: u64) -> Result<Arc<Version>, TablesError> {
         let generations = self.generations.read().expect("no holder of this lock panics");
         generations.get(&asked).cloned().ok_or_else(|| TablesError::NoSuchGeneration {
             asked,

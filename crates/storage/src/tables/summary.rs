@@ -127,6 +127,11 @@ impl<'a> Tally<'a> {
         Ok(())
     }
 
+    /// The bytes on the disk of the older rows that the added ones hide.
+    pub fn hidden_bytes(&self) -> u64 {
+        self.counts.iter().map(|count| count.hidden_bytes).sum()
+    }
+
     /// Gives a file the summary of the rows that were added since the last call.
     pub fn finish(&mut self, file: File) -> File {
         let row_bytes = self.counts.iter().map(|count| count.row_bytes).sum();

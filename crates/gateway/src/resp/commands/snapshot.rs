@@ -11,6 +11,7 @@
 //! UNDERPIN.MOMENT DONE  view node shard bucket place     -> 0; the keys before it, or all, are given up
 //! UNDERPIN.MOMENT KEEP  view node                        -> how many shards the node has of it
 //! UNDERPIN.MOMENT END   view node                        -> 0
+//! UNDERPIN.MOMENT CHANGES [versions]                     -> shard, version, [key, size, …], shard, …
 //! UNDERPIN.COPY 0 0                  -> view, shard, next cursor, [key, kind, expiry, value, key, …]
 //! UNDERPIN.COPY cursor view          -> the next page of the same snapshot; a cursor of 0: the first
 //! ```
@@ -29,8 +30,10 @@ use crate::resp::reply::format::{Format, Plan};
 use crate::resp::table::Context;
 use api::Call;
 use api::leaderless::{AlsoPaused, Ask};
+use api::watch::Version;
 use base::{Bytes, NodeId, ShardId};
 use state::keyspace::cursor::Cursor;
+use state::keyspace::sharded::is_sharded;
 use state::kv::Bucket;
 use state::kv::scan::{SnapshotStep, Walk, WalkRequest};
 use state::redis::Shape;
@@ -43,8 +46,8 @@ pub fn one_bucket(context: &Context, args: &[Bytes]) -> Plan {
     Ok((Call::Walk(WalkRequest { bucket: context.db, walk }), Format::Snapshot))
 }
 
-/// UNDERPIN.MOMENT OPEN … | RESUME … | PAGE … | VALUE … | DONE … | KEEP … | END …
-pub fn all_buckets(args: &[Bytes]) -> Plan {
+/// UNDERPIN.MOMENT OPEN … | RESUME … | PAGE … | VALUE … | DONE … | KEEP … | END … | CHANGES …
+pub fn all_buckets(context: &Context, args: &[Bytes]) -> Plan {
     let plain = |ask| Ok((Call::Leaderless(Box::new(ask)), Format::Kv(Shape::Plain)));
     match args {
         [_, word, rest @ ..] if is(word, "open") => {
@@ -57,6 +60,22 @@ pub fn all_buckets(args: &[Bytes]) -> Plan {
             return plain(Ask::Snapshot(AlsoPaused { logs, tree_ms }));
         }
         [_, word, view] if is(word, "resume") => return plain(Ask::ResumeTree(natural(view)?)),
+        [_, word, rest @ ..] if is(word, "changes") => {
+            if !is_sharded(context.db) {
+                return Err("ERR CHANGES needs a sharded bucket; use UNDERPIN.WATCH here"
+                    .to_owned()
+                    .into());
+            }
+            let after = match rest {
+                [] => None,
+                [versions] => match String::from_utf8_lossy(versions).parse() {
+                    Ok(Version::Each(versions)) => Some(versions),
+                    Ok(Version::One(_)) | Err(_) => return Err(SYNTAX),
+                },
+                _ => return Err(SYNTAX),
+            };
+            return plain(Ask::ChangedKeys(context.db, after));
+        }
         _ => {}
     }
     let [_, word, view, node, rest @ ..] = args else { return Err(SYNTAX) };

@@ -162,7 +162,7 @@ pub fn call(
         C::Session => session::session(&conn.state, &server.guard, args),
         C::Range => shards::range(context, args),
         C::Shard => shards::shard(context, args),
-        C::SnapshotAllBuckets => snapshot::all_buckets(args),
+        C::SnapshotAllBuckets => snapshot::all_buckets(context, args),
         C::SnapshotOneBucket => snapshot::one_bucket(context, args),
         C::Info => status::info(server, conn, context.spec, args),
         C::Status => status::status(args),

@@ -18,6 +18,7 @@
 mod prefetch;
 mod range;
 mod readers;
+mod sizes;
 mod value;
 mod views;
 
@@ -35,6 +36,7 @@ use base::key::prefix_end;
 use base::{Bytes, Index, KeyRange, Mono, ReplicaId, ShardId, Stamp};
 use prefetch::Prefetch;
 use range::Ranging;
+use sizes::Sizing;
 use state::hash::StateHash;
 use state::keyspace::cursor::Cursor;
 use state::keyspace::listing::Listing;
@@ -120,6 +122,7 @@ enum Purpose {
     },
     Count(Origin, Box<Count>),
     Range(Box<Ranging>),
+    Sizes(Box<Sizing>),
     Read(Box<Reading>),
     Value(Box<Value>),
     Hash {
@@ -243,6 +246,9 @@ impl Scans {
             Wanted::Walk(WalkRequest { bucket, walk: Walk::Count }) => {
                 self.count(core, descriptor, client, bucket);
             }
+            Wanted::Walk(WalkRequest { bucket, walk: Walk::Sizes(ranges) }) => {
+                self.sizes(core, descriptor, client, bucket, &ranges);
+            }
             Wanted::Walk(request) => {
                 let count = range_count(&request.walk);
                 self.walk(core, descriptor, client, Walker::new(request, applied), count);
@@ -296,6 +302,24 @@ impl Scans {
         let left = ranges.into_iter().map(|range| (space, data, range)).collect();
         self.walks += 1;
         let id = self.start(core.engine.open_view(), left, Purpose::Count(origin, Box::new(count)));
+        self.scans.get_mut(&id).expect("just started").deadline = Some(deadline);
+    }
+
+    fn sizes(
+        &mut self,
+        core: &mut Core,
+        descriptor: &Descriptor,
+        (origin, deadline): (Origin, Mono),
+        bucket: Bucket,
+        ranges: &[KeyRange],
+    ) {
+        let space = row::space(bucket);
+        let Some(&data) = descriptor.spaces.get(&space) else {
+            return core.reply(origin, Ok(Reply::Walk(WalkReply::Sizes(vec![0; ranges.len()]))));
+        };
+        let purpose = Purpose::Sizes(Box::new(Sizing::new(origin, (bucket, data), ranges)));
+        self.walks += 1;
+        let id = self.start(core.engine.open_view(), vec![(space, data, KeyRange::all())], purpose);
         self.scans.get_mut(&id).expect("just started").deadline = Some(deadline);
     }
 
@@ -550,6 +574,14 @@ impl Scans {
         self.sliced(core, id, RangeSlice::default());
     }
 
+    /// A fetch thread has found the sizes of some slices.
+    pub fn sized(&mut self, core: &mut Core, id: u64, sizes: &[u64]) {
+        if let Some(Scan { purpose: Purpose::Sizes(sizing), .. }) = self.scans.get_mut(&id) {
+            sizing.learn(sizes);
+        }
+        self.sliced(core, id, RangeSlice::default());
+    }
+
     /// Lets the scans go on, one slice each in turn, for about `budget` rows.
     pub fn run(&mut self, core: &mut Core, mut budget: usize, out: &mut Vec<Found>) {
         if !self.views.are_none() {
@@ -573,6 +605,7 @@ impl Scans {
                             | Purpose::Page { .. }
                             | Purpose::Count(..)
                             | Purpose::Range(_)
+                            | Purpose::Sizes(_)
                             | Purpose::Read(_)
                             | Purpose::Value(_)
                     );
@@ -627,6 +660,7 @@ impl Scan {
         }
         let read = match &mut self.purpose {
             Purpose::Range(ranging) => Some(ranging.go_on(core, id, self.view, out)),
+            Purpose::Sizes(sizing) => Some(sizing.go_on(core, id, self.view, out)),
             Purpose::Read(reading) => Some(reading.go_on(core, id, self.view, &self.left, out)),
             Purpose::Value(value) => Some(value.go_on(core, id, self.view, &self.left, out)),
             Purpose::Prefetch(prefetch) => Some(prefetch.go_on(core, id)),
@@ -710,6 +744,7 @@ impl Scan {
             Purpose::Walk { .. }
             | Purpose::Page { .. }
             | Purpose::Range(_)
+            | Purpose::Sizes(_)
             | Purpose::Read(_)
             | Purpose::Value(_)
             | Purpose::Prefetch(_) => {
@@ -839,6 +874,7 @@ impl Purpose {
             Purpose::Walk { .. }
             | Purpose::Page { .. }
             | Purpose::Range(_)
+            | Purpose::Sizes(_)
             | Purpose::Read(_)
             | Purpose::Value(_) => {}
             Purpose::Count(origin, count) => {

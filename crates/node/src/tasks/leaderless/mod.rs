@@ -9,6 +9,7 @@
 //! | `quorum` | reads and writes with R and W replicas, and version vectors |
 //! | `paxos` | buckets whose replicas agree on every change |
 //! | `scan` | `SCAN`, `KEYS`, `DBSIZE` and `RANDOMKEY` |
+//! | `sizes` | the bytes of a bucket |
 //! | `joins` | one answer for a request about several keys |
 //! | `anti_entropy` | makes replicas equal, moves them to their owners and deletes tombstones |
 //! | `handover` | which nodes may still hold keys after the ring has changed |
@@ -21,6 +22,7 @@ mod joins;
 mod paxos;
 mod quorum;
 mod scan;
+mod sizes;
 
 use super::Context;
 use super::context::NodeRequest;
@@ -53,6 +55,7 @@ pub(crate) struct Leaderless {
     quorums: quorum::Quorums,
     proposer: paxos::Proposer,
     scans: scan::Scans,
+    sizes: sizes::Sizes,
     anti_entropy: anti_entropy::AntiEntropy,
     handover: handover::Handover,
     cleanup: cleanup::Cleanup,
@@ -73,6 +76,8 @@ pub(super) enum NodePurpose {
     Paxos(u64, Ballot, paxos::Question),
     /// A page of a client's scan, and its round.
     Page(u64, u32),
+    /// How many bytes a node has of a bucket.
+    Size(u64),
     /// The keys that a member has of a Paxos bucket that moves.
     Keys(u64),
     /// A client wants to know how many keys this node holds.
@@ -125,6 +130,9 @@ impl Leaderless {
         request: WalkRequest,
     ) {
         match find_bucket(cx, request.bucket) {
+            Some(record) if matches!(request.walk, Walk::Sizes(_)) => {
+                self.sizes.begin(cx, (origin, until), &record);
+            }
             Some(record) => self.scans.begin(cx, (origin, until), &record, request.walk),
             None => reply(cx, origin, Answer::Error(NO_BUCKET.into())),
         }
@@ -149,6 +157,7 @@ impl Leaderless {
                 self.proposer.answered(cx, (id, ballot, it), to, result)
             }
             NodePurpose::Page(id, round) => self.scans.answered(cx, (id, round), to, result),
+            NodePurpose::Size(id) => self.sizes.answered(cx, id, result),
             NodePurpose::Leftovers => self.cleanup.answered(cx, result),
             NodePurpose::Keys(number) => self.proposer.keys_told(cx, number, result),
             NodePurpose::StoredReplica(origin) => {

@@ -12,7 +12,7 @@ use crate::tables::{Direction, TablesError, TablesOptions, io_error};
 use base::KeyRange;
 use bytes::Bytes;
 use lsm_tree::mvcc_stream::MvccStream;
-use lsm_tree::table::Writer;
+use lsm_tree::table::{Block, BlockHandle, IndexBlock, Writer};
 use lsm_tree::{
     Cache, Checksum, CompressionType, DescriptorTable, Error, InternalValue, SeqNo, Slice, Table,
     ValueType,
@@ -143,6 +143,22 @@ impl Opened {
         Box::new(items.map(|item| item.map(row).map_err(|error| self.explain(error))))
     }
 
+    /// Where the first block begins that may have this key or a later one.
+    fn offset_of(&self, key: &[u8]) -> Result<u64, Error> {
+        let (table, file) = (&self.0, fs::File::open(&*self.0.path)?);
+        let mut handle = table.regions.tli;
+        // The top-level index points to the index's partitions, if the file has any.
+        for _ in 0..=usize::from(table.regions.index.is_some()) {
+            let compression = table.metadata.index_block_compression;
+            let block = IndexBlock::new(Block::from_file(&file, handle, compression)?);
+            let mut entries = block.iter();
+            let entry = entries.seek(key, SeqNo::MAX).then(|| entries.next()).flatten();
+            let Some(entry) = entry else { return Ok(table.metadata.file_size) };
+            handle = BlockHandle::new(entry.offset, entry.size);
+        }
+        Ok(*handle.offset())
+    }
+
     fn explain(&self, error: Error) -> TablesError {
         explain(&self.0.path, self.0.checksum().into_u128(), error)
     }
@@ -161,6 +177,12 @@ impl Content for Opened {
             Direction::Forward => self.rows(items),
             Direction::Backward => self.rows(MvccStream::new(items).rev()),
         }
+    }
+
+    fn share_before(&self, key: &[u8]) -> Result<f64, TablesError> {
+        let offset = self.offset_of(key).map_err(|error| self.explain(error))?;
+        // That size counts only the blocks of rows.
+        Ok(offset as f64 / self.0.metadata.file_size as f64)
     }
 
     fn scan(&self) -> Rows<'_> {

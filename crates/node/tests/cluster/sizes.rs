@@ -1,0 +1,73 @@
+//! The sizes of buckets and of their ranges.
+
+use super::sharded::{make_ordered, one, split};
+use super::*;
+use api::leaderless::Ask;
+use base::KeyRange;
+use state::kv::scan::{Walk, WalkReply, WalkRequest};
+
+/// A key of [`fill`], its value, and what each row takes besides.
+const ROW_BYTES: u64 = 7 + 100 + 35;
+
+fn fill(cluster: &mut Cluster, bucket: Bucket, prefix: &str, keys: usize) {
+    let pair = |number| (text(&format!("{prefix}{number:06}")), Bytes::from(vec![1; 100]));
+    for pairs in Vec::from_iter((0..keys).map(pair)).chunks(500) {
+        one(cluster, 1, bucket, Op::SetMany { pairs: pairs.to_vec(), absent: false });
+    }
+}
+
+fn sizes(cluster: &mut Cluster, call: Call) -> Vec<u64> {
+    match cluster.call(2, call) {
+        Ok(Reply::Walk(WalkReply::Sizes(sizes))) => sizes,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn flush(cluster: &mut Cluster) {
+    (1..=3).for_each(|node| cluster.send(cluster.now, NodeId(node), Input::Flush));
+    cluster.run_until(cluster.now + 1_000 * MILLISECOND);
+}
+
+#[test]
+fn small_ranges_have_exact_sizes_and_large_ones_close_estimates_across_shards() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    let bucket = make_ordered(cluster, "tables", 1 << 30);
+    fill(cluster, bucket, "a", 10);
+    fill(cluster, bucket, "b", 12_000);
+    split(cluster, "b003000");
+    let ranges = ["a", "b", "c"].map(|prefix| KeyRange::of_prefix(prefix.as_bytes())).to_vec();
+    let call = Call::Walk(WalkRequest { bucket, walk: Walk::Sizes(ranges) });
+    for step in ["in memory", "in files", "overwritten", "overwritten in files"] {
+        let [a, b, c] = sizes(cluster, call.clone())[..] else { panic!("three were asked for") };
+        assert_eq!((a, c), (10 * ROW_BYTES, 0), "{step}");
+        assert!(b.abs_diff(12_000 * ROW_BYTES) < 1_200 * ROW_BYTES, "{step}: {b}");
+        match step {
+            "in files" => fill(cluster, bucket, "b", 6_000),
+            _ => flush(cluster),
+        }
+    }
+}
+
+#[test]
+fn each_database_has_its_own_size() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    fill(cluster, Bucket(3), "a", 20);
+    let of = |bucket| Call::Walk(WalkRequest { bucket, walk: Walk::Sizes(vec![KeyRange::all()]) });
+    assert_eq!(sizes(cluster, of(Bucket(3))), [20 * ROW_BYTES]);
+    assert_eq!(sizes(cluster, of(Bucket(4))), [0]);
+}
+
+#[test]
+fn the_replicas_of_a_leaderless_bucket_count_once() {
+    let (mut cluster, bucket) = super::leaderless::cluster(5);
+    for number in 0..10 {
+        let (key, value) = (text(&format!("cart{number}")), Bytes::from(vec![1; 1_000]));
+        let op = Op::Set { key, value, when: When::Always, expiry: Expiry::Never, old: false };
+        let ask = Ask::Do { bucket, op, quorum: Default::default() };
+        cluster.call(1, Call::Leaderless(Box::new(ask))).unwrap();
+    }
+    cluster.run_until(cluster.now + 1_000 * MILLISECOND);
+    let ask = Ask::Walk(WalkRequest { bucket, walk: Walk::Sizes(vec![KeyRange::all()]) });
+    let bytes = sizes(&mut cluster, Call::Leaderless(Box::new(ask)))[0];
+    assert!((10_000..12_000).contains(&bytes), "{bytes}");
+}
