@@ -13,7 +13,7 @@
 use crate::layout::batch::Batch;
 use crate::layout::feed::runs::{Part, Run};
 use crate::layout::{self, BATCHES, Decoded, Head, HolderId, SLOT, fields};
-use crate::{Committed, Snapshot};
+use crate::{Committed, KeyRange, Snapshot};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -103,6 +103,14 @@ pub fn is_key(row: &[u8]) -> bool {
 /// The key of a batch's events, which are concatenated in the order of its commits.
 pub fn events_key(timestamp: u64) -> Bytes {
     [&[SLOT, of(timestamp) as u8, EVENTS][..], &timestamp.to_be_bytes()].concat().into()
+}
+
+/// The keys of the events of all batches before a timestamp, by their slots.
+pub fn events_before(timestamp: u64) -> impl Iterator<Item = KeyRange> {
+    (0..SLOTS as u8).map(move |slot| {
+        let start = Bytes::from(vec![SLOT, slot, EVENTS]);
+        KeyRange { end: Some([&start, &timestamp.to_be_bytes()[..]].concat().into()), start }
+    })
 }
 
 /// The key of a batch's redo record, which has its rows in the order of its commits.

@@ -138,20 +138,19 @@ pub async fn trim(db: &Database, before: u64) -> Result<()> {
     })
     .await?;
     trim_chunks(db, before).await?;
-    let mut range = layout::numbered_range(RUNS, 0, before).limit(PAGE_RUNS);
-    loop {
-        let page = db.range(&BUCKET, &range).await?;
-        let Some((last, _)) = page.last() else { return Ok(()) };
-        range = range.after(last.clone());
-        // A run goes after what it points to.
-        let mut keys = Vec::new();
-        for (key, run) in page {
-            keys.extend(Run::decode(run)?.event_keys().into_iter().chain([key]));
-        }
-        for piece in keys.chunks(KEYS_IN_DELETE) {
-            delete_keys(db, piece).await?;
+    let runs = layout::numbered_range(RUNS, 0, before);
+    let Some((_, last)) = db.range(&BUCKET, &runs.clone().reverse().limit(1)).await?.pop() else {
+        return Ok(());
+    };
+    // Timestamps ascend with the feed. The runs go last, so that a later trim finds what is left.
+    let end = Run::decode(last)?.entries().last().map_or(0, |entry| entry.timestamp + 1);
+    let large = layout::numbered_range(EVENTS, 0, end);
+    for mut keys in slots::events_before(end).chain([large, runs].map(|it| it.keys().clone())) {
+        while let Some(rest) = db.drop_part(&BUCKET, keys, KEYS_IN_DELETE).await? {
+            keys = rest;
         }
     }
+    Ok(())
 }
 
 async fn trim_chunks(db: &Database, before: u64) -> Result<()> {

@@ -4,7 +4,7 @@
 
 use crate::layout::batch::Batch;
 use crate::layout::slots::{COMMITS_IN_BATCH, SLOTS};
-use crate::layout::{self, Decoded, Field, RUNS, fields, slots, variants};
+use crate::layout::{self, Decoded, Field, RUNS, fields, variants};
 use crate::{FeedEntry, Snapshot};
 use base::codec::DecodeError;
 use bytes::Bytes;
@@ -92,15 +92,6 @@ impl Run {
             }
         }
         entries
-    }
-
-    /// The keys of all its events.
-    pub fn event_keys(&self) -> Vec<Bytes> {
-        let keys = |part: &Part| match *part {
-            Part::Batch { timestamp, .. } => vec![slots::events_key(timestamp)],
-            Part::Large { timestamp, chunks, .. } => super::large_keys(timestamp, chunks).collect(),
-        };
-        self.parts.iter().flat_map(keys).collect()
     }
 }
 
