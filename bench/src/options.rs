@@ -132,10 +132,11 @@ servers, and then asks a bucket of one shard and one of many for single keys.
 size counts the bytes that one node writes and keeps. MySQL is installed with micromamba, and so is
 Kvrocks unless UNDERPIN_KVROCKS names it.
 
-  --only LIST         of overwrites, rows, backup, optimize, drop, cache, long  [all but long]
+  --only LIST         of overwrites, rows, backup, optimize, drop, cache, long and cluster
+                                                                        [all but the last two]
   --keys LIST         the sizes of overwrites                           [400000,4000000]
   --rows LIST         the sizes of the SQL table                        [500000,5000000]
-  --size N            percent of the data of backup, optimize, drop and cache   [100]
+  --size N            percent of the data of backup, optimize, drop, cache and cluster  [100]
   --megabytes N       of long; the disk needs 1.6 times as much free    [20000]
   --seconds N         without writes, after which a server is idle      [15]
   --rounds N          turns                                             [1]

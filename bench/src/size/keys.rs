@@ -60,8 +60,8 @@ impl Writes {
 
 /// The keys of one server, numbered from 0.
 pub struct Keys {
-    /// The database that holds them.
-    pub database: u8,
+    /// The database or bucket that holds them.
+    pub database: &'static str,
     /// The size of each value.
     pub value_bytes: u64,
     /// The TTL that every tenth key gets with each write.
@@ -76,7 +76,7 @@ impl Keys {
     pub fn new(address: SocketAddr, count: u64) -> Keys {
         LazyLock::force(&POOL);
         let versions = (0..count).map(|_| AtomicU8::new(0)).collect();
-        Keys { database: 0, value_bytes: VALUE_BYTES, ttl: None, address, versions }
+        Keys { database: "0", value_bytes: VALUE_BYTES, ttl: None, address, versions }
     }
 
     /// How many there are.
@@ -124,8 +124,8 @@ impl Keys {
     /// Opens a connection to their database.
     pub fn connect(&self) -> io::Result<Conn> {
         let mut conn = Conn::open(self.address, PATIENCE)?;
-        if self.database != 0 {
-            conn.accepted(&["SELECT", &self.database.to_string()]);
+        if self.database != "0" {
+            conn.accepted(&["SELECT", self.database]);
         }
         Ok(conn)
     }

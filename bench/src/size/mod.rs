@@ -6,9 +6,11 @@
 //! | [`rows`] | the load and the drop of a SQL table at several sizes, beside MySQL |
 //! | [`space`] | the bytes that a backup, `OPTIMIZE TABLE`, `DROP TABLE` and a cache cost |
 //! | [`long`] | one large store with expiry, a reader, a backup and a restart |
+//! | [`cluster`] | three nodes whose replicas move and restart under a steady load |
 //! | [`keys`], [`node`], [`watch`] | the load generator, the server, and the measuring |
 //! | [`options`], [`page`] | the command line and the report |
 
+mod cluster;
 mod keys;
 mod long;
 mod node;
@@ -26,7 +28,7 @@ use crate::run;
 use options::Scenario;
 use page::Page;
 use std::{io, thread};
-use underpin_e2e::cluster;
+use underpin_e2e::cluster::use_all_memory;
 
 const MIB: u64 = 1 << 20;
 
@@ -35,7 +37,7 @@ pub fn run(options: &Options) -> io::Result<()> {
     if options.has(Scenario::Long) {
         long::check_room(options)?;
     }
-    cluster::use_all_memory();
+    use_all_memory();
     let folder = run::folder(&options.timed.out, &options.timed.name)?;
     let progress = Progress::new(options.timed.rounds as u64);
     let mut page = Page::default();
@@ -56,6 +58,11 @@ pub fn run(options: &Options) -> io::Result<()> {
             progress.say("the long run");
             let done = long::measure(options, &mut page);
             page.note_failure(Scenario::Long, done);
+        }
+        if options.has(Scenario::Cluster) {
+            progress.say("the cluster");
+            let done = cluster::measure(options, &mut page);
+            page.note_failure(Scenario::Cluster, done);
         }
         progress.step(&format!("round {round} is done"));
     }

@@ -8,6 +8,9 @@ use std::process::{Child, Command, Stdio};
 use underpin_e2e::cluster::Servers;
 use underpin_e2e::{http, place, resp};
 
+/// The one setting that differs from the defaults.
+pub const MEMORY: &str = "storage.memory_bytes=1 GiB";
+
 /// A running node. Dropping it deletes its data.
 pub struct Node {
     /// Its process and its folders.
@@ -19,7 +22,7 @@ impl Node {
     /// Formats and starts one.
     pub fn start() -> Node {
         let mysql_port = place::ports(1);
-        let servers = Servers::formatted(1).set("storage.memory_bytes=1 GiB");
+        let servers = Servers::formatted(1).set(MEMORY);
         let servers = servers.set(&format!("listen.mysql=127.0.0.1:{mysql_port}")).started();
         Node { servers, mysql_port }
     }
@@ -46,22 +49,12 @@ impl Node {
 
     /// The values of these metrics; none for one that the binary lacks.
     pub fn metrics<const N: usize>(&self, names: [&str; N]) -> [Option<u64>; N] {
-        let page = http::get(self.servers.http(0), "/metrics").unwrap_or_default();
-        names.map(|name| {
-            let line = page.lines().find(|line| line.split(['{', ' ']).next() == Some(name))?;
-            Some(line.rsplit_once(' ')?.1.parse::<f64>().ok()? as u64)
-        })
+        metrics(self.servers.http(0), names)
     }
 
     /// Creates a database, and returns a connection to it.
     pub fn create_database(&self) -> io::Result<mysql::Conn> {
-        let root = ["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"];
-        resp::ask_patiently(self.address(), &root);
-        let mut conn = sql::connect(self.mysql_port);
-        for statement in ["CREATE DATABASE bench", "USE bench"] {
-            sql::execute(&mut conn, statement)?;
-        }
-        Ok(conn)
+        create_database(self.address(), self.mysql_port)
     }
 
     /// The same with the empty table `t` in it.
@@ -77,6 +70,25 @@ impl Node {
         command.args(["backup", "-", "--endpoint", &self.address().to_string()]);
         command.stdout(output).stderr(Stdio::piped()).spawn().map(Backup)
     }
+}
+
+/// The same as [`Node::metrics`] for any node.
+pub fn metrics<const N: usize>(http: SocketAddr, names: [&str; N]) -> [Option<u64>; N] {
+    let page = http::get(http, "/metrics").unwrap_or_default();
+    names.map(|name| {
+        let line = page.lines().find(|line| line.split(['{', ' ']).next() == Some(name))?;
+        Some(line.rsplit_once(' ')?.1.parse::<f64>().ok()? as u64)
+    })
+}
+
+/// The same as [`Node::create_database`] for any node.
+pub fn create_database(address: SocketAddr, mysql_port: u16) -> io::Result<mysql::Conn> {
+    resp::ask_patiently(address, &["ACL", "SETUSER", "root", "on", "nopass", "+@all", "~*"]);
+    let mut conn = sql::connect(mysql_port);
+    for statement in ["CREATE DATABASE bench", "USE bench"] {
+        sql::execute(&mut conn, statement)?;
+    }
+    Ok(conn)
 }
 
 /// A running `underpin backup`. Dropping it kills it.

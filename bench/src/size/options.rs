@@ -13,10 +13,11 @@ pub enum Scenario {
     Drop,
     Cache,
     Long,
+    Cluster,
 }
 
 impl Scenario {
-    const ALL: [Scenario; 7] = [
+    const ALL: [Scenario; 8] = [
         Self::Overwrites,
         Self::Rows,
         Self::Backup,
@@ -24,7 +25,13 @@ impl Scenario {
         Self::Drop,
         Self::Cache,
         Self::Long,
+        Self::Cluster,
     ];
+
+    /// Whether it takes so much time and space that it runs only if it is named.
+    fn needs_request(self) -> bool {
+        matches!(self, Self::Long | Self::Cluster)
+    }
 
     /// Its name in `--only`.
     pub fn name(self) -> String {
@@ -58,7 +65,7 @@ impl Options {
             rows: vec![500_000, 5_000_000],
             size: 100,
             megabytes: 20_000,
-            only: Scenario::ALL.into_iter().filter(|it| *it != Scenario::Long).collect(),
+            only: Scenario::ALL.into_iter().filter(|it| !it.needs_request()).collect(),
         };
         let scenario = |name: &str| Scenario::ALL.into_iter().find(|it| it.name() == name);
         for (flag, value) in pairs(words)? {

@@ -26,6 +26,8 @@ pub struct Page {
     pub rows: Table,
     /// The long run.
     pub long: Table,
+    /// The cluster, with a column for each phase.
+    pub cluster: Table,
     goals: Vec<(Goal, f64)>,
     failures: Vec<String>,
 }
@@ -66,6 +68,7 @@ impl Page {
             ("Overwrites", self.overwrites.text()),
             ("A SQL table", self.rows.text()),
             ("The long run", self.long.text()),
+            ("A cluster whose replicas move", self.cluster.text()),
         ];
         for (title, table) in tables {
             text.extend(table.map(|table| format!("## {title}\n\n{table}\n")));

@@ -110,7 +110,7 @@ fn cache(options: &Options) -> Figure {
     let (node, limit) = (Node::start(), options.scaled(128 * MIB));
     let mut keys = Keys::new(node.address(), 5 * limit / VALUE_BYTES);
     keys.connect()?.accepted(&["UNDERPIN.BUCKET", "LIMIT", "1", &limit.to_string(), "allkeys-lru"]);
-    keys.database = 1;
+    keys.database = "1";
     let fill = || keys.load_scattered().and_then(|_| until_idle(node.process(), options.quiet()));
     let (_, [peak]) = peaks(OFTEN, || [node.table_bytes()], fill)?;
     let name = format!("a cache's tables at their peak, over its limit of {:.0} MiB", mib(limit));
