@@ -48,6 +48,20 @@ impl Hosts {
     pub fn operator(&self, bucket: &'static str) -> Operator {
         Operator::new(&Cluster::new(self.world(), Settings::default()), bucket, self.count())
     }
+
+    /// Aims a power loss at one of the next messages between nodes, or calls it off.
+    pub fn aim(&self, loss: Option<PowerLoss>) {
+        self.0.shared().requests.push(IoRequest::Aim(loss));
+    }
+}
+
+/// A node loses its power at one exact point, also while there are no other faults.
+#[derive(Clone, Copy, Debug)]
+pub struct PowerLoss {
+    /// So many messages pass before the one that it meets. Heartbeats do not count.
+    pub after_messages: u64,
+    /// Whether it hits that message's sender at once, or its receiver when it has just got it.
+    pub hits_sender: bool,
 }
 
 /// What runs on the stage.
@@ -74,6 +88,7 @@ pub enum IoRequest {
     Close(ConnId),
     /// A service calls this node, with a timeout.
     Call(ConnId, usize, Box<Call>, Duration),
+    Aim(Option<PowerLoss>),
 }
 
 /// A layer's tasks.

@@ -71,7 +71,7 @@ pub mod workload;
 mod world;
 
 use executor::Program;
-pub use executor::{Hosted, Hosts, Layer, Service};
+pub use executor::{Hosted, Hosts, Layer, PowerLoss, Service};
 pub use operator::{Operator, PlacedShard};
 pub use world::{COLLECTION_SEEDS, RealTables, SHARDED_SEEDS, Totals, has_trees};
 

@@ -22,9 +22,19 @@ impl Operator {
 
     /// The bucket's shards, or none if no node answers.
     pub async fn shards(&self) -> Vec<PlacedShard> {
-        let listed = self.cluster.call(&Command::read(["UNDERPIN.SHARD", "LIST"])).await;
-        let Ok(Value::Array(shards)) = listed else { return Vec::new() };
-        shards.iter().filter_map(|shard| self.placed(shard)).collect()
+        self.list().await.into_iter().map(|(shard, _)| shard).collect()
+    }
+
+    /// The same, but none while one of them is being split or moved.
+    pub async fn settled_shards(&self) -> Vec<PlacedShard> {
+        let settled = |(shard, is_moving): (PlacedShard, bool)| (!is_moving).then_some(shard);
+        self.list().await.into_iter().map(settled).collect::<Option<_>>().unwrap_or_default()
+    }
+
+    /// Hands the leadership of a shard to a node.
+    pub async fn transfer(&self, shard: i64, node: i64) -> bool {
+        let words = ["UNDERPIN.TRANSFER".to_owned(), shard.to_string(), node.to_string()];
+        matches!(self.cluster.call(&Command::write(words)).await, Ok(Value::Simple(_)))
     }
 
     /// Splits a shard before a key. Only the shard that has the key accepts.
@@ -52,7 +62,14 @@ impl Operator {
         matches!(self.cluster.call(&command).await, Ok(Value::Simple(_)))
     }
 
-    fn placed(&self, shard: &Value) -> Option<PlacedShard> {
+    /// Each shard, and whether it is moving.
+    async fn list(&self) -> Vec<(PlacedShard, bool)> {
+        let listed = self.cluster.call(&Command::read(["UNDERPIN.SHARD", "LIST"])).await;
+        let Ok(Value::Array(shards)) = listed else { return Vec::new() };
+        shards.iter().filter_map(|shard| self.placed(shard)).collect()
+    }
+
+    fn placed(&self, shard: &Value) -> Option<(PlacedShard, bool)> {
         let pairs: Vec<(&Value, &Value)> = match shard {
             Value::Array(items) => {
                 items.iter().step_by(2).zip(items.iter().skip(1).step_by(2)).collect()
@@ -64,6 +81,7 @@ impl Operator {
         let Value::Array(nodes) = field("nodes")? else { return None };
         let placed =
             (field("shard")?.integer()?, nodes.iter().filter_map(Value::integer).collect());
-        (field("bucket")?.text() == Some(self.bucket)).then_some(placed)
+        let is_moving = field("moving")?.integer()? != 0;
+        (field("bucket")?.text() == Some(self.bucket)).then_some((placed, is_moving))
     }
 }

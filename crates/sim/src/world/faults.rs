@@ -30,6 +30,8 @@ pub struct Faults {
     pub filled: BTreeMap<usize, u64>,
     pub fill_number: u64,
     pub targeted: Vec<TargetedFault>,
+    /// What a test has aimed at one of the next messages.
+    pub aimed: Option<crate::PowerLoss>,
 }
 
 impl Faults {
@@ -44,6 +46,7 @@ impl Faults {
             filled: BTreeMap::new(),
             fill_number: 0,
             targeted: Vec::new(),
+            aimed: None,
         }
     }
 }

@@ -26,6 +26,7 @@ impl World<'_> {
         for request in requests {
             match request {
                 IoRequest::Alarm(at) => self.at(at, Event::Layer),
+                IoRequest::Aim(loss) => self.faults.aimed = loss,
                 IoRequest::Connect(conn, host) => self.plug(conn, LAYER, host),
                 IoRequest::Send(conn, bytes) => self.transmit(conn, &[bytes]),
                 IoRequest::Call(conn, host, call, timeout) => {

@@ -14,7 +14,7 @@
 use super::hosts::End;
 use super::{Event, World};
 use crate::marks::Mark;
-use base::time::MILLISECOND;
+use base::time::{MILLISECOND, SECOND};
 use base::{Bytes, Random, ShardId};
 use state::keyspace::row;
 use state::two_phase::Step;
@@ -73,6 +73,8 @@ pub struct TargetedFault {
 pub enum Injection {
     /// The process dies.
     Kill(usize),
+    /// The machine loses its power.
+    PowerLoss(usize),
     /// Its links break, with what is in them.
     Reset(usize),
     /// A node is asked to have a shard led by another one.
@@ -91,6 +93,18 @@ impl World<'_> {
 
     /// A message is about to be sent.
     pub(super) fn fire_targeted_fault(&mut self, from: usize, to: usize, body: &Bytes) {
+        if let Some(loss) = self.faults.aimed.as_mut().filter(|_| !node::is_heartbeat(body)) {
+            match loss.after_messages.checked_sub(1) {
+                Some(left) => loss.after_messages = left,
+                None => {
+                    let arrival = self.profile.latency_ns + self.profile.turn_ns;
+                    let (host, soon) = if loss.hits_sender { (from, 0) } else { (to, arrival) };
+                    self.faults.aimed = None;
+                    self.hit(Mark::Ambushed);
+                    self.after(soon, Event::Injection(Injection::PowerLoss(host)));
+                }
+            }
+        }
         let is_near = |armed: &TargetedFault| armed.host == from || armed.host == to;
         if !self.faults.targeted.iter().any(is_near) {
             return;
@@ -128,6 +142,7 @@ impl World<'_> {
 
     pub(super) fn inject(&mut self, injection: Injection) {
         match injection {
+            Injection::PowerLoss(host) => self.end(host, End::PowerLoss, Some(SECOND)),
             _ if self.peace => {}
             Injection::Kill(host) => self.end(host, End::Killed, None),
             Injection::Reset(host) => self.reset_links(host),

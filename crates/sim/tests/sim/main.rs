@@ -2,6 +2,7 @@
 
 mod database;
 mod drops;
+mod every_step;
 mod faults;
 mod ids;
 mod layer;
