@@ -150,8 +150,8 @@ pub(super) struct Sizes {
 impl Sizes {
     /// For tables of so many bytes. The comments give the figures for files of at most 64 MiB.
     pub fn of(file_bytes_max: u64, tables_bytes: u64) -> Sizes {
-        let smallest = (file_bytes_max / 16).max(1);
-        // From 4 MiB up to 512 MiB of tables, to 64 MiB from 8 GiB on.
+        let smallest = (file_bytes_max / 32).max(1);
+        // From 2 MiB up to 256 MiB of tables, to 64 MiB from 8 GiB on.
         let base = (tables_bytes / 128).clamp(smallest, file_bytes_max);
         let upper = (base / 4).max(smallest);
         let at_data_id = (base / 8).max(smallest / 2);
@@ -161,7 +161,7 @@ impl Sizes {
             base_files: FileSizes { usual: base, at_data_id },
             upper_files: FileSizes { usual: upper, at_data_id },
             base_job: job.max(4 * base),
-            tier_job: job.max(16 * upper),
+            tier_job: job.max(8 * upper),
             short_job: 4 * file_bytes_max,
             long_merge: 128 * file_bytes_max,
             smallest_merge: 4 * base,
