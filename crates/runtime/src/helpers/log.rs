@@ -6,6 +6,7 @@
 //! The [`WriteQueue`] that batches wait in decides when topics get a sync, and what happens on a
 //! full disk.
 
+use super::slow_syncs::SlowSyncs;
 use super::{Elapsed, Post, Report};
 use node::Room;
 use std::sync::atomic::Ordering;
@@ -32,19 +33,28 @@ pub(super) struct Job {
 /// Serves the log until the node is gone.
 pub(super) fn run(wal: Wal, jobs: &Receiver<Job>, post: &Post) -> Result<(), String> {
     let (queue, clock) = (WriteQueue::default(), Elapsed::start());
-    let mut log = Log { wal, post, queue, clock, room: Room::Ample, is_tight: false };
+    let (syncs, room) = (SlowSyncs::default(), Room::Ample);
+    let mut log = Log { wal, post, queue, clock, syncs, room, is_tight: false };
+    let mut next = None;
     let (mut pause, mut housekeeping_at) = (Duration::ZERO, Instant::now());
     loop {
-        match jobs.recv_timeout(log.patience(pause)) {
-            Ok(job) => log.take_up(job, jobs),
-            Err(RecvTimeoutError::Timeout) => {}
-            // What still waits was promised to nobody.
-            Err(RecvTimeoutError::Disconnected) => return log.maintain_at_end(),
-        }
+        let (turns, bytes) =
+            match next.take().map_or_else(|| jobs.recv_timeout(log.patience(pause)), Ok) {
+                Ok(job) => log.take_up(job, jobs),
+                Err(RecvTimeoutError::Timeout) => (0, usize::MAX),
+                // What still waits was promised to nobody.
+                Err(RecvTimeoutError::Disconnected) => return log.maintain_at_end(),
+            };
         if post.killed() {
             return Ok(());
         }
-        log.write()?;
+        let for_others = log.write(bytes)?;
+        if !for_others.is_zero() && log.queue.is_empty() {
+            next = jobs.try_recv().ok();
+            if turns > 1 || next.is_some() {
+                std::thread::sleep(for_others);
+            }
+        }
         let now = Instant::now();
         (pause, housekeeping_at) = match () {
             () if now < housekeeping_at => (HOUSEKEEPING, housekeeping_at),
@@ -59,6 +69,7 @@ struct Log<'a> {
     post: &'a Post,
     queue: WriteQueue,
     clock: Elapsed,
+    syncs: SlowSyncs,
     /// As the node was told.
     room: Room,
     /// Whether it takes as little space as it can.
@@ -75,12 +86,15 @@ impl Log<'_> {
         }
     }
 
-    /// Puts a job in line, and those behind it that may share its sync.
-    fn take_up(&mut self, job: Job, jobs: &Receiver<Job>) {
+    /// Puts a job in line, and those behind it that may share its sync. Returns how many
+    /// that were, and their bytes.
+    fn take_up(&mut self, job: Job, jobs: &Receiver<Job>) -> (usize, usize) {
+        let mut all = (0, 0);
         let (mut bytes, mut last, mut together) = (0, None, Vec::new());
         for Job { class, ticket, mut records } in std::iter::once(job).chain(jobs.try_iter()) {
             let more = cost(&records);
             self.post.metrics.log_bytes.add(more as u64);
+            all = (all.0 + 1, all.1 + more);
             if class == IoClass::Topics {
                 self.queue.take_up(class, ticket, records);
                 continue;
@@ -94,25 +108,30 @@ impl Log<'_> {
         if let Some(ticket) = last {
             self.queue.take_up(IoClass::Normal, ticket, together);
         }
+        all
     }
 
-    /// Writes what waits, as far as there is room, and makes it durable.
-    fn write(&mut self) -> Result<(), String> {
-        let started = Instant::now();
+    /// Writes what waits, as far as there is room, and makes it durable. Returns the pause that
+    /// [`SlowSyncs`] asks for after these `bytes`.
+    fn write(&mut self, bytes: usize) -> Result<Duration, String> {
+        let (started, mut pause) = (Instant::now(), Duration::ZERO);
         let written = self.queue.write(&mut self.wal, self.clock.now()).map_err(stopped)?;
         self.tell_room();
         if self.post.killed() {
-            return Ok(());
+            return Ok(pause);
         }
         if self.wal.needs_sync() {
             self.wal.sync().map_err(stopped)?;
             self.post.metrics.log_syncs.one();
-            self.post.metrics.log_sync.observe(started.elapsed());
+            let took = started.elapsed();
+            self.post.metrics.log_sync.observe(took);
+            pause = self.syncs.note(took, bytes);
+            self.post.metrics.log_is_slow.set(self.syncs.is_slow().into());
         }
         for ticket in written.into_iter().flatten() {
             self.post.report(Report::Logged(ticket));
         }
-        Ok(())
+        Ok(pause)
     }
 
     /// A piece of housekeeping. True: there is more to do.

@@ -16,6 +16,7 @@
 mod fetch;
 mod log;
 mod segments;
+mod slow_syncs;
 mod upkeep;
 
 use crate::metrics::Metrics;
