@@ -13,6 +13,7 @@
 pub mod channel;
 pub mod description;
 pub mod failover;
+pub mod leader;
 pub mod leaderless;
 pub mod log;
 pub mod parsed;
@@ -218,9 +219,16 @@ pub enum Reply {
     Notice(failover::Notice),
 }
 
+/// What an answer weighs besides its content.
+const ITSELF: usize = 64;
+
+/// The [`weight`] of the answer to one operation.
+pub fn weight_of_one(answer: &kv::Answer) -> usize {
+    ITSELF + kv_weight(answer)
+}
+
 /// About how many bytes an answer takes while it waits for a client or for a link.
 pub fn weight(result: &Result<Reply, Failure>) -> usize {
-    const ITSELF: usize = 64;
     let inside = match result {
         Ok(Reply::Kv(kv::Outcome::Answers(answers))) => answers.iter().map(kv_weight).sum(),
         Ok(Reply::Walk(
@@ -256,6 +264,7 @@ pub fn weight(result: &Result<Reply, Failure>) -> usize {
 fn kv_weight(answer: &kv::Answer) -> usize {
     let inside = match answer {
         kv::Answer::Bytes(bytes) => bytes.len(),
+        kv::Answer::Done | kv::Answer::Nil | kv::Answer::Integer(_) => 0,
         answer => answer.items().iter().map(kv_weight).sum(),
     };
     std::mem::size_of::<kv::Answer>() + inside
@@ -543,13 +552,14 @@ pub trait Gateway {
         None
     }
 
-    /// The same as [`Gateway::receive`], given what that parser has found in `bytes`.
-    fn receive_parsed(
+    /// The same as [`Gateway::receive`], given what that parser has found in `bytes`, and the node
+    /// for what it can answer at once.
+    fn receive_with(
         &mut self,
         now: Time,
         conn: ConnId,
-        bytes: &[u8],
-        _parsed: parsed::ParsedRead<'_>,
+        (bytes, _): (&[u8], Option<parsed::ParsedRead<'_>>),
+        _: &mut dyn leader::Leader,
         out: &mut Vec<FromConn>,
     ) -> usize {
         self.receive(now, conn, bytes, out)
@@ -587,7 +597,7 @@ pub trait Gateway {
     /// The connection is gone; its unanswered requests go on, and their answers are dropped.
     fn close(&mut self, conn: ConnId, out: &mut Vec<FromConn>);
 
-    /// How many commands were sent as part of another command's request since this was last asked.
+    /// How many commands needed no request of their own since this was last asked.
     fn take_joined(&mut self) -> u64 {
         0
     }

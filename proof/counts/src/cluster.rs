@@ -117,8 +117,8 @@ impl Cluster {
     /// A client sends whole requests.
     pub fn send(&mut self, conn: u64, bytes: &[u8]) {
         let now = self.now();
-        let Member { gateway, inbox, .. } = &mut self.members[self.leader];
-        let taken = stage::bytes_in(gateway, now, ConnId(conn), bytes, &mut self.asked);
+        let Member { gateway, node, inbox, .. } = &mut self.members[self.leader];
+        let taken = stage::bytes_in((gateway, node), now, ConnId(conn), bytes, &mut self.asked);
         assert_eq!(taken, bytes.len(), "a client within its credits is read to the end");
         inbox.extend(self.asked.drain(..).map(Input::Client));
     }

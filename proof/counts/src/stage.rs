@@ -12,7 +12,7 @@ use storage::wal::queue::WriteQueue;
 
 /// The stages by the names of their functions, with what they are.
 pub const STAGES: [(&str, &str); 6] = [
-    ("bytes_in", "bytes to requests"),
+    ("bytes_in", "bytes to requests, and reads that are answered at once"),
     ("leader", "the leader's turns"),
     ("follower", "the turns of both followers"),
     ("log", "three logs, in memory"),
@@ -23,13 +23,13 @@ pub const STAGES: [(&str, &str); 6] = [
 /// A client's bytes become requests.
 #[inline(never)]
 pub fn bytes_in(
-    gateway: &mut Resp,
+    (gateway, node): (&mut Resp, &mut Node),
     now: Time,
     conn: ConnId,
     bytes: &[u8],
     out: &mut Vec<FromConn>,
 ) -> usize {
-    gateway.receive(now, conn, bytes, out)
+    gateway.receive_with(now, conn, (bytes, None), &mut node.as_leader(now), out)
 }
 
 /// A turn of the node that leads.

@@ -17,9 +17,11 @@
 //! 1. [`Gateway::receive`] passes the bytes to the connection's parser, which finds `[GET, k]`
 //!    (`dispatch/input.rs`).
 //! 2. The command is looked up in the table and checked (`dispatch/request.rs`).
-//! 3. `state::redis` turns the arguments into `Op::Get(k)` (`dispatch/execute.rs`). The request takes
-//!    a *slot* at the end of the connection's queue, and goes to the node with the slot's number.
-//! 4. [`Gateway::answer`] puts the answer into that slot. Slots are written from the front, so replies
+//! 3. `state::redis` turns the arguments into `Op::Get(k)` (`dispatch/execute.rs`). If this node
+//!    leads and has the row in memory, the reply is written at once (`dispatch/send.rs`).
+//! 4. Otherwise the request takes a *slot* at the end of the connection's queue, and goes to the node
+//!    with the slot's number.
+//! 5. [`Gateway::answer`] puts the answer into that slot. Slots are written from the front, so replies
 //!    keep the order of requests (`conn/pipeline.rs`).
 //!
 //! Behaviour and error texts are those of Redis 7.4. `docs/compat/redis.md` lists the differences,
@@ -35,6 +37,7 @@ mod server;
 mod surroundings;
 mod table;
 
+use api::leader::{self, Leader};
 use api::parsed::{ParseAhead, ParsedRead};
 use api::trace::Context;
 use api::{Answer, FromConn, Gateway, Push, Told, Unanswered};
@@ -122,10 +125,7 @@ impl Gateway for Resp {
     }
 
     fn receive(&mut self, now: Time, conn: ConnId, bytes: &[u8], out: &mut Vec<FromConn>) -> usize {
-        request::review(&mut self.server, now, None, out);
-        self.server
-            .with(conn, |server, conn| input::receive(conn, server, now, bytes, None, out))
-            .unwrap_or(bytes.len())
+        self.receive_with(now, conn, (bytes, None), &mut leader::Absent, out)
     }
 
     fn parse_ahead(&self) -> Option<ParseAhead> {
@@ -133,18 +133,19 @@ impl Gateway for Resp {
         options.has_io_threads.then(|| input::parse_ahead(options.limits))
     }
 
-    fn receive_parsed(
+    fn receive_with(
         &mut self,
         now: Time,
         conn: ConnId,
-        bytes: &[u8],
-        parsed: ParsedRead<'_>,
+        input: (&[u8], Option<ParsedRead<'_>>),
+        leader: &mut dyn Leader,
         out: &mut Vec<FromConn>,
     ) -> usize {
         request::review(&mut self.server, now, None, out);
+        let all = input.0.len();
         self.server
-            .with(conn, |server, conn| input::receive(conn, server, now, bytes, Some(parsed), out))
-            .unwrap_or(bytes.len())
+            .with(conn, |server, conn| input::receive(conn, server, now, input, leader, out))
+            .unwrap_or(all)
     }
 
     fn answer(&mut self, now: Time, answer: Answer, out: &mut Vec<FromConn>) {

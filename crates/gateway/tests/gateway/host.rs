@@ -120,7 +120,8 @@ impl Host {
         self.take(out);
     }
 
-    fn take(&mut self, out: Vec<FromConn>) {
+    /// Takes what the gateway has asked for.
+    pub fn take(&mut self, out: Vec<FromConn>) {
         for from in out {
             match from {
                 FromConn::Request(request) => self.waiting.push(request),

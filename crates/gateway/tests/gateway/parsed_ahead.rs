@@ -26,7 +26,8 @@ fn replies(options: Options, reads: &[&str]) -> (String, usize) {
     }));
     for (read, count) in reads.iter().zip(&counts) {
         let (bytes, ahead) = (read.as_bytes(), parsed.next_read(*count));
-        assert_eq!(gateway.receive_parsed(NOW, CONN, bytes, ahead, &mut Vec::new()), bytes.len());
+        let (input, node) = ((bytes, Some(ahead)), &mut api::leader::Absent);
+        assert_eq!(gateway.receive_with(NOW, CONN, input, node, &mut Vec::new()), bytes.len());
     }
     assert_eq!(parsed.count(), 0);
     (String::from_utf8(gateway.output(CONN).unwrap().to_vec()).unwrap(), counts.iter().sum())

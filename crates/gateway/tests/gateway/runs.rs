@@ -1,8 +1,10 @@
 //! Which commands of a pipeline share a request, and that each still gets its own reply.
 
 use crate::host::Host;
+use api::leader::Leader;
 use api::{Call, Gateway};
 use base::{ConnId, Failure, NotDone};
+use state::kv::{Answer, Bucket, Op};
 use underpin_gateway::resp::Options;
 
 const CONN: ConnId = ConnId(1);
@@ -77,4 +79,53 @@ fn every_command_of_a_failed_run_is_told() {
     let replies: Vec<&str> = replies.split_terminator('|').collect();
     assert!(replies[0].starts_with('-'), "{replies:?}");
     assert_eq!(replies[1..], [replies[0], replies[0], "+PONG"]);
+}
+
+/// A leader that has only the key `hot` in memory, and a client that waits for the list `awaited`.
+struct Near;
+
+impl Leader for Near {
+    fn read(&mut self, _: ConnId, _: Bucket, op: &Op) -> Option<Answer> {
+        (*op == Op::Get("hot".into())).then(|| Answer::Bytes("near".into()))
+    }
+
+    fn is_unawaited(&self, _: Bucket, key: &[u8]) -> bool {
+        key != b"awaited"
+    }
+}
+
+fn send_to_leader(host: &mut Host, commands: &str) {
+    let (bytes, mut out) = (format!("{}\r\n", commands.replace("; ", "\r\n")), Vec::new());
+    host.resp.receive_with(host.now, CONN, (bytes.as_bytes(), None), &mut Near, &mut out);
+    host.take(out);
+}
+
+#[test]
+fn commands_on_elements_share_a_request_unless_somebody_may_wait_for_them() {
+    assert_eq!(lengths(&sent("HSET h f 1; SADD s x; HDEL h f; SREM s x; SPOP s")), [2, 2, 1]);
+    for (commands, expected) in [
+        ("RPUSH q x; ZADD z 1 a; HSET h f 1; LPOP q; ZPOPMIN z", &[3, 2][..]),
+        ("RPUSH q x; RPUSH awaited x; RPUSH awaited y", &[1, 1, 1]),
+        ("LPOP q; LPOP q 1000; LPOP q", &[1, 1, 1]),
+    ] {
+        let mut host = sent("PING");
+        send_to_leader(&mut host, commands);
+        assert_eq!(lengths(&host), expected, "{commands}");
+    }
+}
+
+#[test]
+fn a_read_is_answered_at_once_only_if_nothing_is_open_before_it() {
+    let mut host = sent("PING");
+    send_to_leader(&mut host, "GET hot; GET cold; GET hot");
+    assert_eq!(lengths(&host), [2]);
+    host.work();
+    send_to_leader(&mut host, "SET hot written; GET hot");
+    assert_eq!(replies(host), "+PONG|$4|near|$-1|$-1|+OK|$7|written|");
+
+    let mut host = sent("SET hot written");
+    host.failure = Some(Failure::Unknown);
+    host.work();
+    send_to_leader(&mut host, "GET hot");
+    assert_eq!(lengths(&host), [1], "the write may still take effect");
 }

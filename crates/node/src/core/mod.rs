@@ -142,6 +142,8 @@ pub(crate) struct Core {
     pub lapse_at: Option<Mono>,
     /// Messages of peers wait that there was no time for: somebody's silence may be this node's own.
     pub behind: bool,
+    /// The disk, and not the processor, decides how long a write takes.
+    pub has_slow_syncs: bool,
     pub engine: Engine,
     pub collections: CollectionCache,
     pub ids: DataIds,
@@ -220,6 +222,7 @@ impl Core {
             upset: false,
             lapse_at: None,
             behind: false,
+            has_slow_syncs: false,
             engine: Engine::new(options.engine.clone(), boot.generation),
             collections: CollectionCache::new(options.engine.cache_bytes / 4),
             ids,

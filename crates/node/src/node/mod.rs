@@ -4,6 +4,7 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `requests`, `multi_shard` | a client's request goes to the router or to a task |
+//! | `leading` | a simple read is answered without a request |
 //! | `answers` | an answer goes to the client or the task that waits for it |
 //! | `peers` | messages from other nodes, and links |
 //! | `map` | the cluster map changes |
@@ -14,6 +15,7 @@
 
 mod answers;
 mod caches;
+mod leading;
 mod map;
 mod multi_shard;
 mod peers;
@@ -195,6 +197,11 @@ impl Node {
     /// takes for silent may have spoken long ago.
     pub fn set_behind(&mut self, behind: bool) {
         self.core.behind = behind;
+    }
+
+    /// Whether the log's syncs take so long that writes should not wait for each other's entries.
+    pub fn set_slow_syncs(&mut self, are_slow: bool) {
+        self.core.has_slow_syncs = are_slow;
     }
 
     /// What was done since this was last asked.

@@ -9,9 +9,10 @@ use crate::core::Core;
 use crate::core::descriptor::{Descriptor, write_engine_key};
 use base::log::LogStart;
 use base::{Bytes, Index, Stamp};
+use bytes::Buf;
 use partition::{Extent, Partition};
 use state::keyspace::computed::RowChange;
-use state::keyspace::row;
+use state::keyspace::row::{self, Row};
 use state::keyspace::sharded::is_sharded;
 use state::kv::{self, Batch, Bucket, Op};
 use state::two_phase::{Bounds, Ledger, Step, position};
@@ -75,6 +76,19 @@ impl Data {
         View::new(&self.descriptor, (&self.history, &self.fetches.listings), memory, lead)
     }
 
+    /// The value of a key, if it is in memory and is a string that never expires.
+    pub(super) fn lasting_string(&self, core: &mut Core, of: Bucket, key: &[u8]) -> Option<Bytes> {
+        write_engine_place(
+            *self.descriptor.spaces.get(&row::space(of))?,
+            of,
+            key,
+            &mut core.engine_key,
+        );
+        let Lookup::Found(mut row) = core.engine.get(&core.engine_key) else { return None };
+        row.advance(row.len() - Row::lasting_string(&row)?.len());
+        Some(row)
+    }
+
     /// Looks the rows up in memory; the engine's keys of those that must be fetched otherwise.
     pub(super) fn resolve(&self, core: &mut Core, keys: Vec<RowKey>) -> Result<Loaded, Vec<Bytes>> {
         let (mut loaded, mut missing) = (Loaded::default(), Vec::new());
@@ -98,12 +112,15 @@ impl Data {
         let (mut full, mut hashes) = (Vec::new(), Vec::new());
         for (bucket, op) in batches.flat_map(|batch| &batch.ops).take(WARM_KEYS) {
             let Some(data) = self.descriptor.spaces.get(&row::space(*bucket)) else { continue };
-            op.keys().take(WARM_KEYS - hashes.len()).for_each(|key| {
-                full.clear();
-                full.extend_from_slice(&data.to_be_bytes());
-                row::write_place(*bucket, key, &mut full);
+            let room = WARM_KEYS.saturating_sub(hashes.len());
+            let mut add = |key: &Bytes| {
+                write_engine_place(*data, *bucket, key, &mut full);
                 hashes.push(engine.hash(&full));
-            });
+            };
+            match op.only_key() {
+                Some(key) => add(key),
+                None => op.keys().take(room).for_each(add),
+            }
         }
         if hashes.len() > 1 {
             engine.warm(&hashes, to_write);
@@ -199,7 +216,8 @@ impl Data {
     }
 
     fn data_id(&mut self, core: &mut Core, space: state::Space) -> u64 {
-        *self.descriptor.spaces.entry(space).or_insert_with(|| core.ids.fresh())
+        let known = self.descriptor.spaces.get(&space).copied();
+        known.unwrap_or_else(|| *self.descriptor.spaces.entry(space).or_insert(core.ids.fresh()))
     }
 
     /// Which keys the shard has, unless it has all that it can be asked for.
@@ -258,4 +276,11 @@ impl Data {
     pub fn holds(&self, extent: Extent) -> bool {
         self.partition().is_some_and(|partition| partition.holds(extent))
     }
+}
+
+/// Puts the engine's key of a key's row in place of what `out` holds.
+fn write_engine_place(data: u64, bucket: Bucket, key: &[u8], out: &mut Vec<u8>) {
+    out.clear();
+    out.extend_from_slice(&data.to_be_bytes());
+    row::write_place(bucket, key, out);
 }

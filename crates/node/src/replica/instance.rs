@@ -15,7 +15,6 @@ use super::waiters::{Inbox, Waiter, Walk};
 use super::write::Writer;
 use super::write::paced::Pacing;
 use crate::core::descriptor::Descriptor;
-use crate::core::options::Options;
 use crate::core::shard_ids::is_dynamic;
 use crate::core::{Core, Followup, Origin, TreeAction};
 use crate::machine::kv::key_samples::KeySamples;
@@ -27,9 +26,11 @@ use api::{Call, Consistency};
 use base::{Bytes, Failure, Index, KeyRange, Mono, NodeId, ReplicaId, ShardId};
 use protocols::raft::{self, Raft};
 use state::keyspace::listing::Listing;
+use state::keyspace::row;
+use state::kv::{self, Answer, Bucket, Op};
 use state::tree::Tree;
 use state::two_phase::{Ledger, Step, TransactionId};
-use state::{Command, Machine};
+use state::{Command, Machine, Rows};
 use storage::engine::FetchId as RowFetch;
 use storage::wal::Record;
 
@@ -184,6 +185,31 @@ impl Replica {
         self.inbox.add(waiter, consistency);
     }
 
+    /// Whether a strong read of any key may run at once.
+    pub fn is_current(&self, core: &Core) -> bool {
+        self.member.raft.lease_read(core.context()).is_some_and(|commit| commit <= self.reached())
+            && self.data.loading.is_none()
+            && !self.applier.is_half_way()
+            && self.data.machine.ledger().is_some_and(Ledger::has_no_prepare_records)
+    }
+
+    /// Answers a read of a replica that [is current](Self::is_current), unless it has to wait.
+    pub fn read_now(&mut self, core: &mut Core, bucket: Bucket, op: &Op) -> Option<Answer> {
+        if !self.data.caches.is_empty() {
+            self.data.caches.touch_op(bucket, op, self.member.raft.shard_time(core));
+        }
+        self.reader.counts.leased += 1;
+        if let Op::Get(key) = op
+            && let Some(value) = self.data.lasting_string(core, bucket, key)
+        {
+            return Some(Answer::Bytes(value));
+        }
+        let (applied, now) =
+            (self.data.descriptor.applied.stamp, self.member.raft.shard_time(core));
+        let rows = self.data.view((&mut core.engine, &core.collections), None);
+        kv::read_one((bucket, op), applied, now, &rows).filter(|_| !rows.lacks_rows())
+    }
+
     /// Lets later reads of a connection wait for one that this replica will be given soon.
     pub(super) fn expect_read(&mut self, core: &mut Core, origin: Origin, until: Mono) {
         self.with_reader(core, |reader, cx, _| reader.order.begin(cx, origin, until));
@@ -227,6 +253,11 @@ impl Replica {
     /// Whether any command is blocked here.
     pub fn has_blocked(&self) -> bool {
         !self.writer.queue.blocked.is_empty()
+    }
+
+    /// Whether one is blocked on this key.
+    pub fn is_awaited(&self, bucket: Bucket, key: &[u8]) -> bool {
+        self.has_blocked() && self.writer.queue.blocked.awaits(&row::place(bucket, key))
     }
 
     /// Times out the blocked commands of these requests.
@@ -309,16 +340,16 @@ impl Replica {
     // ---- a turn
 
     /// Whether there is something to do without waiting for anything.
-    pub fn busy(&self, options: &Options) -> bool {
+    pub fn busy(&self, core: &Core) -> bool {
         self.applier.has_unapplied(&self.member, &self.data) && !self.data.fetches.blocks_entry()
             || self.reader.has_late_reads()
             || self.inbox.has_new
-            || self.writer.has_proposals(&self.member, &self.data, options)
+            || self.writer.has_proposals(&self.member, &self.data, core)
     }
 
     /// Whether commands could enter the log now, and the shard does not wait in the rotation yet.
-    pub(super) fn wants_to_propose(&self, options: &Options) -> bool {
-        !self.writer.is_in_rotation && self.writer.has_proposals(&self.member, &self.data, options)
+    pub(super) fn wants_to_propose(&self, core: &Core) -> bool {
+        !self.writer.is_in_rotation && self.writer.has_proposals(&self.member, &self.data, core)
     }
 
     /// Holds back commands that fill no entry, or lets them go.

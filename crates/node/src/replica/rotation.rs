@@ -31,7 +31,7 @@ impl Rotation {
         let takes_part =
             |it: &Replica| is_dynamic(it.id) && it.data.descriptor.kind == ShardKind::Kv;
         replicas.each_awake(|replica| {
-            if !takes_part(replica) || !replica.wants_to_propose(&core.options) {
+            if !takes_part(replica) || !replica.wants_to_propose(core) {
                 return;
             }
             if left > 0 {

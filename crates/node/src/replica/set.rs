@@ -220,7 +220,7 @@ impl Replicas {
             if matches!(role, Role::Follower | Role::Leader) {
                 pace.end_campaign(*id);
             }
-            if shard.busy(&core.options) {
+            if shard.busy(core) {
                 return true;
             }
             let at = shard.wants_at(core);

@@ -607,6 +607,12 @@ impl Clients {
         flights.any(|flight| flight.writes)
     }
 
+    /// A connection reads the keys as of this stamp, without a request.
+    pub fn has_read(&mut self, conn: ConnId, at: Stamp) {
+        let seen = &mut self.clients.entry(conn).or_default().seen;
+        seen.read = at.max(seen.read);
+    }
+
     /// It has seen this, too.
     pub fn has_seen(&mut self, conn: ConnId, at: Stamp) {
         match self.clients.get_mut(&conn) {

@@ -1,4 +1,4 @@
-//! What is done together: commands on collections, and the Raft messages of many shards.
+//! What is done together: simple writes, commands on collections, and the Raft messages of many shards.
 
 use super::sharded::{command, keys, make};
 use super::*;
@@ -11,6 +11,10 @@ fn send_together(cluster: &mut Cluster, node: NodeId, bucket: Bucket, lines: &[(
         cluster.seq += 1;
         let op = match line.split(' ').collect::<Vec<_>>()[..] {
             ["INCR", key] => Op::Add(text(key), 1),
+            ["SET", key, value, version] => {
+                let (expiry, when) = (Expiry::Never, When::Version(version.parse().unwrap()));
+                Op::Set { key: text(key), value: text(value), expiry, when, old: false }
+            }
             ref words => command(words),
         };
         let request = Request {
@@ -39,6 +43,64 @@ fn answers(cluster: &mut Cluster) -> Vec<(u64, Value)> {
 
 fn lines(lines: &[(u64, &str)]) -> Vec<(u64, String)> {
     lines.iter().map(|(conn, line)| (*conn, line.to_string())).collect()
+}
+
+fn version(cluster: &mut Cluster, key: &str) -> i64 {
+    let Value::List(versions) = cluster.kv(1, Op::Versions(vec![text(key)])) else { panic!() };
+    let [Value::Integer(version)] = versions[..] else { panic!("{versions:?}") };
+    version
+}
+
+#[test]
+fn simple_writes_of_different_keys_share_a_command_and_each_has_its_own_answer() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    cluster.set(1, "text", "x");
+    let writes = lines(&[(2, "INCR a"), (3, "INCR text"), (4, "SET text y 0"), (5, "SET b y 0")]);
+    send_together(cluster, cluster.leader(), Bucket(0), &writes);
+    let refused = Value::Refused(base::Refusal::NotAnInteger);
+    let expected = [(2, Value::Integer(1)), (3, refused), (4, Value::Nil), (5, Value::Done)];
+    assert_eq!(answers(cluster), expected);
+
+    send_together(cluster, cluster.leader(), Bucket(0), &lines(&[(2, "INCR a"), (3, "INCR c")]));
+    assert_eq!(answers(cluster), [(2, Value::Integer(2)), (3, Value::Integer(1))]);
+    assert_eq!(version(cluster, "a"), version(cluster, "c"));
+}
+
+#[test]
+fn two_writes_of_a_hot_key_never_share_a_version() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    cluster.set(1, "hot", "0");
+    let before = version(cluster, "hot");
+    let writes = Vec::from_iter((10..60).map(|conn| (conn, format!("SET hot 1 {before}"))));
+    send_together(cluster, cluster.leader(), Bucket(0), &writes);
+    let won = answers(cluster).into_iter().filter(|(_, answer)| *answer == Value::Done);
+    assert_eq!(Vec::from_iter(won), [(10, Value::Done)]);
+
+    let writes = lines(&[(2, "INCR a"), (3, "INCR hot"), (4, "INCR hot"), (5, "INCR b")]);
+    send_together(cluster, cluster.leader(), Bucket(0), &writes);
+    assert_eq!(answers(cluster)[1..3], [(3, Value::Integer(2)), (4, Value::Integer(3))]);
+    assert_eq!(version(cluster, "hot"), version(cluster, "a") + 1);
+}
+
+#[test]
+fn joint_writes_of_a_leader_that_is_cut_off_are_all_answered_truthfully() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    cluster.set(1, "warm", "up");
+    let former = cluster.leader();
+    cluster.cut.insert(former);
+    let writes = lines(&[(2, "INCR a"), (3, "INCR b"), (4, "RPUSH q x"), (5, "RPUSH q y")]);
+    send_together(cluster, former, Bucket(0), &writes);
+    cluster.run_until(cluster.now + 5_000 * MILLISECOND);
+    cluster.mend(former);
+    cluster.run_until(cluster.now + 5_000 * MILLISECOND);
+    let told = Vec::from_iter(cluster.answers.drain(..).map(|(_, answer)| answer));
+    assert_eq!(BTreeSet::from_iter(told.iter().map(|it| it.conn.0)), [2, 3, 4, 5].into());
+    let is_done = |conn| told.iter().any(|it| it.conn.0 == conn && it.result.is_ok());
+    for (conn, key) in [(2, "a"), (3, "b")] {
+        let expected = if is_done(conn) { Value::Bytes(text("1")) } else { Value::Nil };
+        assert_eq!(cluster.get(1, key), expected);
+    }
+    assert_eq!(cluster.does(1, "LLEN q"), Value::Integer(is_done(4) as i64 + is_done(5) as i64));
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod index;
 mod large;
 mod large_reads;
 mod leaderless;
+mod leading;
 mod levels;
 mod many_shards;
 mod members;

@@ -410,14 +410,7 @@ impl Shared {
             conn.ended.set(true);
         } else if conn.kept.borrow().is_empty() {
             let from = core.inputs.clients.len();
-            let Core { gateways, inputs, .. } = core;
-            let gateway = &mut gateways[gateway_of(conn.id)];
-            let taken = match parsed {
-                Some(parsed) => {
-                    gateway.receive_parsed(now, conn.id, bytes, parsed, &mut inputs.clients)
-                }
-                None => gateway.receive(now, conn.id, bytes, &mut inputs.clients),
-            };
+            let taken = core.receive(now, conn.id, (bytes, parsed));
             self.note_requests(core, now, from);
             if taken > 0 {
                 conn.taken.set(now);
@@ -440,8 +433,7 @@ impl Shared {
     fn offer(&self, core: &mut Core, now: Time, conn: &Conn) {
         let from = core.inputs.clients.len();
         self.change_kept(core, conn, |core, kept| {
-            let gateway = &mut core.gateways[gateway_of(conn.id)];
-            let taken = gateway.receive(now, conn.id, kept, &mut core.inputs.clients);
+            let taken = core.receive(now, conn.id, (kept, None));
             kept.advance(taken);
             if taken > 0 || kept.is_empty() {
                 conn.taken.set(now);
@@ -628,6 +620,18 @@ impl Shared {
 }
 
 impl Core {
+    /// Offers bytes that had arrived by `now` to their gateway, and returns how many it took.
+    fn receive(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        input: (&[u8], Option<ParsedRead<'_>>),
+    ) -> usize {
+        let (gateway, leader) =
+            (&mut self.gateways[gateway_of(conn)], &mut self.node.as_leader(now));
+        gateway.receive_with(now, conn, input, leader, &mut self.inputs.clients)
+    }
+
     /// Whether a client has all its answers, but for one that would take an element from those who are still there.
     fn owes_nothing(&self, conn: &Conn) -> bool {
         let blocked = self.gateways[gateway_of(conn.id)].is_blocked(conn.id);

@@ -376,6 +376,7 @@ impl Shared {
         core.turn_timer.begin(started, self.pace.so_far());
         self.mid_turn.turn_begins(now.mono);
         if busy {
+            core.node.set_slow_syncs(self.world.metrics.log_is_slow.get() > 0);
             core.step(now, due);
             let began = Instant::now();
             core.node.turn(now, &mut core.effects);

@@ -179,7 +179,13 @@ impl Host {
     fn offer(&mut self, time: base::Time, conn: ConnId, asked: &mut Vec<FromConn>) {
         let Some(mut bytes) = self.unread.remove(&conn) else { return };
         if !bytes.is_empty() {
-            let taken = self.gateway_of(conn).receive(time, conn, &bytes, asked);
+            let taken = match (&mut self.node, conn.0) {
+                (Some(node), ..TREE_CONNS) => {
+                    let leader = &mut node.as_leader(time);
+                    self.gateway.receive_with(time, conn, (&bytes, None), leader, asked)
+                }
+                _ => self.gateway_of(conn).receive(time, conn, &bytes, asked),
+            };
             bytes.drain(..taken);
         }
         self.unread.insert(conn, bytes);

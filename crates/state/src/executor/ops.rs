@@ -109,7 +109,7 @@ impl Executor<'_> {
 
     pub(crate) fn op(&mut self, bucket: Bucket, op: &Op) -> Result<Answer, Refusal> {
         crate::progress::note();
-        if !matches!(op, Op::Command(_)) {
+        if !self.open.values.is_empty() && !matches!(op, Op::Command(_)) {
             self.store_collections();
         }
         let result = self.carry_out(bucket, op);

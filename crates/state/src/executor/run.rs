@@ -155,7 +155,7 @@ impl<'a> Executor<'a> {
     pub(crate) fn find(&mut self, bucket: Bucket, key: &[u8]) -> Option<Row> {
         let at = row::place(bucket, key);
         let row = self.look(&at)?;
-        let own = row.expires_at_ms.and_then(|_| self.rows.time_of(&at));
+        let own = row.expires_at_ms.and_then(|_| self.rows.time_of(bucket, key));
         if !row.live(own.unwrap_or(self.stamp)) {
             return None;
         }
@@ -212,7 +212,7 @@ impl<'a> Executor<'a> {
         end: Option<u64>,
     ) -> u64 {
         let at = row::place(bucket, key);
-        let stamp = self.rows.time_of(&at).unwrap_or(self.stamp);
+        let stamp = self.rows.time_of(bucket, key).unwrap_or(self.stamp);
         let row = Row { stamp, expires_at_ms: end, kind, value };
         let live = row.live(stamp);
         if self.computed {
@@ -229,12 +229,14 @@ impl<'a> Executor<'a> {
         if let Some(Trailer { first_ms, .. }) = Trailer::of(kind, &row.value) {
             self.put_other(row::field_expiry_index(first_ms, bucket, key), Some(Bytes::new()));
         }
+        let Some(overlay) = &mut self.overlay else {
+            self.changes.push(Change::Put(at, row.encode()));
+            return stamp.0;
+        };
         if !self.computed {
             self.changes.push(Change::Put(at.clone(), row.encode()));
         }
-        if let Some(overlay) = &mut self.overlay {
-            overlay.rows.insert(at, Some(row));
-        }
+        overlay.rows.insert(at, Some(row));
         stamp.0
     }
 
@@ -535,12 +537,12 @@ impl<'a> Executor<'a> {
 
     /// The same where a key is.
     pub(crate) fn now_ms_of(&self, bucket: Bucket, key: &[u8]) -> u64 {
-        self.rows.time_of(&row::place(bucket, key)).unwrap_or(self.now).millis()
+        self.rows.time_of(bucket, key).unwrap_or(self.now).millis()
     }
 
     /// What a key's expiry is compared with.
     pub(crate) fn stamp_of(&self, (bucket, key): (Bucket, &[u8])) -> Stamp {
-        self.rows.time_of(&row::place(bucket, key)).unwrap_or(self.stamp)
+        self.rows.time_of(bucket, key).unwrap_or(self.stamp)
     }
 
     /// A number that is another one each time, and the same whenever the batch runs at this stamp.

@@ -45,7 +45,7 @@ pub trait Rows {
     }
 
     /// What time it is for a key, where keys are of several shards, each with a time of its own.
-    fn time_of(&self, _key: &RowKey) -> Option<Stamp> {
+    fn time_of(&self, _: Bucket, _key: &[u8]) -> Option<Stamp> {
         None
     }
 

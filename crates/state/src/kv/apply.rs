@@ -3,6 +3,7 @@
 //! Both run the same executor over the same rows. This module sets it up for the batch and gives it
 //! the Redis commands.
 
+use super::KeyFilter;
 use crate::changes::Changes;
 use crate::executor::collection::OpenCollections;
 use crate::executor::{Budget, Executor, Mode};
@@ -45,6 +46,20 @@ pub fn read(batch: &Batch, applied: Stamp, now: Stamp, rows: &dyn Rows) -> ReadO
     let mut executor = executor_for(applied, now.max(applied), batch, rows, &mut nothing);
     let outcome = executor.run_within(batch, &mut Budget::of_reads());
     if executor.due { ReadOutcome::Due } else { ReadOutcome::Done(outcome) }
+}
+
+/// Answers one operation that only reads, or returns `None` where [`read`] would find a key due.
+pub fn read_one(
+    (bucket, op): (Bucket, &Op),
+    applied: Stamp,
+    now: Stamp,
+    rows: &dyn Rows,
+) -> Option<Answer> {
+    let (time, mut nothing) = ((applied, now.max(applied)), Changes::new());
+    let mut executor =
+        Executor::new(time, &Batch::default(), Mode::Direct, redis::run, rows, &mut nothing);
+    let answer = executor.op(bucket, op).unwrap_or_else(Answer::Refused);
+    (!executor.due).then_some(answer)
 }
 
 /// Applies a piece of a batch (see [`Pieces`](crate::kv::Pieces)), as [`apply`] does a whole one.
@@ -90,7 +105,10 @@ fn executor_for<'a>(
     let is_independent = match &batch.ops[..] {
         [(bucket, op @ Op::Delete(keys))] => keys.len() < 2 || op.blind(*bucket),
         // Such as a pipeline's run of `SET`s. A notification looks at the row that is replaced.
-        ops => ops.len() < 2 || !rows.events().any() && ops.iter().all(|(of, op)| op.blind(*of)),
+        ops => {
+            let are_blind = || ops.iter().all(|(of, op)| op.blind(*of));
+            ops.len() < 2 || !rows.events().any() && (are_blind() || have_distinct_keys(ops))
+        }
     };
     let mode = match () {
         () if batch.computed() => Mode::Computed,
@@ -98,4 +116,10 @@ fn executor_for<'a>(
         () => Mode::Direct,
     };
     Executor::new((stamp, now), batch, mode, redis::run, rows, changes)
+}
+
+/// Whether each operation certainly has a key of its own, and no other.
+fn have_distinct_keys(ops: &[(Bucket, Op)]) -> bool {
+    let mut keys = KeyFilter::default();
+    ops.iter().all(|(_, op)| op.only_key().is_some_and(|key| keys.insert(key)))
 }

@@ -59,13 +59,17 @@ pub fn check(batch: &Batch, limits: &Limits) -> Result<(), Refusal> {
     batch.ops.iter().try_for_each(|(bucket, op)| check_op(*bucket, op, limits))
 }
 
-fn check_op(bucket: Bucket, op: &Op, limits: &Limits) -> Result<(), Refusal> {
+/// The same for one operation.
+pub fn check_op(bucket: Bucket, op: &Op, limits: &Limits) -> Result<(), Refusal> {
     match (op, bucket.of_range()) {
         (Op::Versions(_), Some(_)) => {}
         (Op::Versions(_), None) if bucket == users::BUCKET => {}
         _ => check_bucket(bucket)?,
     }
-    fits("key", op.longest_key(), limits.key_bytes_max)?;
+    // A command whose words are all short need not be looked up for its keys.
+    if !matches!(op, Op::Command(_)) || op.value_bytes() > limits.key_bytes_max {
+        fits("key", op.longest_key(), limits.key_bytes_max)?;
+    }
     let value = |bytes: usize| fits("value", bytes, limits.value_bytes_max);
     match op {
         Op::Set { value: new, .. } => value(new.len()),
@@ -181,7 +185,7 @@ impl Op {
     }
 
     /// About how much work it is.
-    pub(super) fn cost(&self) -> u64 {
+    pub fn cost(&self) -> u64 {
         1 + self.parts() as u64
     }
 
@@ -201,7 +205,7 @@ impl Op {
     }
 
     /// The only key of those operations that most requests are.
-    fn only_key(&self) -> Option<&Key> {
+    pub fn only_key(&self) -> Option<&Key> {
         match self {
             Op::Get(key) | Op::Set { key, .. } | Op::Add(key, _) => Some(key),
             _ => None,

@@ -45,6 +45,11 @@ impl Op {
         }
     }
 
+    /// Whether it may pick elements at random without changing anything.
+    pub fn draws(&self) -> bool {
+        matches!(self, Op::Command(args) if crate::redis::draws(args))
+    }
+
     /// The bucket that must have room for the operation, as Redis' flag `denyoom` has it. A script is
     /// checked when it first writes.
     fn fills(&self, bucket: Bucket) -> Option<Bucket> {
@@ -96,7 +101,7 @@ impl Batch {
 
     /// Whether a command of the batch may pick elements at random without changing anything.
     pub fn draws(&self) -> bool {
-        self.ops.iter().any(|(_, op)| matches!(op, Op::Command(args) if crate::redis::draws(args)))
+        self.ops.iter().any(|(_, op)| op.draws())
     }
 
     /// The line in which it waits while it is blocked; see [`crate::redis::wait_line`].

@@ -15,6 +15,7 @@ mod check;
 mod chunks;
 mod classify;
 mod growth;
+mod key_filter;
 pub(crate) mod once;
 pub mod pack;
 mod pieces;
@@ -28,9 +29,10 @@ pub use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, BucketKind, Condition, Double, Expiry, ExpiryWhen, LcsWant, Op,
     Outcome, Wait, When,
 };
-pub use apply::{ReadOutcome, apply, apply_piece, dump, read, read_piece};
+pub use apply::{ReadOutcome, apply, apply_piece, dump, read, read_one, read_piece};
 pub use check::{BATCH_BYTES_MAX, Limits, SESSION_COST_MAX, WHOLE_BYTES_MAX};
-pub use check::{check, keys, reads, rows};
+pub use check::{check, check_op, keys, reads, rows};
 pub use growth::Growth;
+pub use key_filter::KeyFilter;
 pub use pieces::{PIECE_BYTES, PIECE_COST, Pieces};
 pub use walk::{CHUNK_KEYS_MAX, PAGE_BYTES_MAX, PAGE_KEYS_MAX, Progress, Walker, copied};

@@ -184,7 +184,7 @@ pub(super) fn integer(value: usize) -> Answer {
 }
 
 /// Whether a command looks at nothing but the elements of its one key, and changes them.
-pub(super) fn changes_elements(name: &str) -> bool {
+pub fn changes_elements(name: &str) -> bool {
     matches!(name, "hdel" | "hincrby" | "hincrbyfloat" | "hmset" | "hset" | "hsetnx")
         || matches!(name, "lpop" | "lpush" | "lpushx" | "rpop" | "rpush" | "rpushx")
         || matches!(name, "sadd" | "spop" | "srem" | "xadd")

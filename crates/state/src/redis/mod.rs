@@ -68,14 +68,14 @@ pub use crate::executor::CommandError;
 pub use args::Context;
 pub use as_user::{as_user, has_rules};
 pub use call::{Call, CommandResult};
-pub use call::{Plan, Run};
+pub use call::{Plan, Run, changes_elements};
 pub use channel::check_channel;
 pub(crate) use collection::FOLD;
 pub use evict::{eviction, victim};
 pub use hash::FIELD_EXPIRY_MS_MAX;
 pub(crate) use prune::PRUNE;
 pub use request::{
-    adds_data, blocks, changes_elements, draws, grows, is_script, keys, may_be_kept, only_waits,
+    adds_data, blocks, draws, grows, is_on_elements, is_script, keys, may_be_kept, only_waits,
     patience_ms, roams, wait_line, writes,
 };
 pub(crate) use request::{checks_disk, dump, run};

@@ -64,8 +64,8 @@ pub fn parse(text: &[u8]) -> Option<f64> {
     }
     let number: f64 = text.parse().ok()?;
     let infinite = unsigned.as_bytes().first().is_some_and(|byte| byte.eq_ignore_ascii_case(&b'i'));
-    let mantissa = unsigned.split(['e', 'E']).next().unwrap_or_default();
-    let vanished = number == 0.0 && mantissa.bytes().any(|byte| matches!(byte, b'1'..=b'9'));
+    let mut mantissa = unsigned.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
+    let vanished = number == 0.0 && mantissa.any(|byte| matches!(byte, b'1'..=b'9'));
     (!number.is_nan() && number.is_infinite() == infinite && !vanished).then_some(number)
 }
 

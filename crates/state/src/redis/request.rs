@@ -70,7 +70,7 @@ pub fn draws(args: &[Bytes]) -> bool {
 }
 
 /// Whether a request looks at nothing but the elements of its one key, and changes them.
-pub fn changes_elements(args: &[Bytes]) -> bool {
+pub fn is_on_elements(args: &[Bytes]) -> bool {
     let spec = table::find(as_user::split(args).1);
     spec.is_some_and(|spec| super::call::changes_elements(spec.name))
 }

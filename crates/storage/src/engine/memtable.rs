@@ -174,6 +174,10 @@ impl Memtable {
         };
         let row = self.rows.get_mut(row);
         let old = std::mem::replace(&mut row.latest, Version { seq, value });
+        if row.older.is_empty() && !needed(old.seq, seq) {
+            self.bytes -= VERSION_BYTES + old.value.as_ref().map_or(0, Bytes::len);
+            return;
+        }
         let versions = std::iter::once(old).chain(std::mem::take(&mut row.older));
         let mut until = seq;
         for version in versions {

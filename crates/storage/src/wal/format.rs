@@ -204,7 +204,7 @@ pub(super) struct Batch {
 
 impl Batch {
     pub fn new(owner: u64, capacity: usize) -> Batch {
-        let mut out = Writer::with_capacity(BATCH_HEADER_BYTES + capacity);
+        let mut out = Writer::with_capacity(batch_bytes(capacity) as usize);
         out.raw(&[0; BATCH_HEADER_BYTES]);
         Batch { out, steps: Vec::new(), owner }
     }

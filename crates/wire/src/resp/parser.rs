@@ -43,6 +43,9 @@ impl Default for Limits {
 /// Longest line: an inline request, or the announcement of a count or a length.
 const LINE_BYTES_MAX: usize = 64 << 10;
 
+/// A request of up to this size, such as a `GET`, leaves its memory to the next one.
+const REUSED_BYTES_MAX: usize = 96;
+
 /// What the parser came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -156,6 +159,8 @@ pub struct Parser {
     past: Option<Step>,
     /// Where the arguments lie, on the fast path; kept for its memory.
     places: Vec<(usize, usize)>,
+    /// The memory of the last small request, which the next one takes if that is over by then.
+    block: BytesMut,
 }
 
 impl Parser {
@@ -252,10 +257,21 @@ impl Parser {
             at = end + 2;
         }
         let first = self.places.first()?.0;
-        let block = Bytes::copy_from_slice(&input[first..at - 2]);
+        let block = self.copy(&input[first..at - 2]);
         let slice = |&(start, end): &(usize, usize)| block.slice(start - first..end - first);
         self.args.extend(self.places.iter().map(slice));
         Some(at)
+    }
+
+    fn copy(&mut self, request: &[u8]) -> Bytes {
+        if request.len() > REUSED_BYTES_MAX {
+            return Bytes::copy_from_slice(request);
+        }
+        if !self.block.try_reclaim(request.len()) {
+            self.block = BytesMut::with_capacity(request.len());
+        }
+        self.block.extend_from_slice(request);
+        self.block.split().freeze()
     }
 
     /// One step of the slow path.

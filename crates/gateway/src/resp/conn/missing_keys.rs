@@ -59,20 +59,24 @@ impl MissingKeys {
         self.probes.values_mut().for_each(|probe| probe.keys.clear());
     }
 
-    /// Makes the command `seq` look for the missing keys that it can see. Returns whether it can see any.
-    pub fn probe(&mut self, seq: u64, batch: &mut Batch) -> bool {
+    /// Whether no watched key may be missing.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Makes the command `seq` look for the missing keys that it can see.
+    pub fn probe(&mut self, seq: u64, batch: &mut Batch) {
         if self.keys.is_empty() {
-            return false;
+            return;
         }
         let keys = self.visible_to(batch);
         if keys.is_empty() {
-            return false;
+            return;
         }
         let operations = if batch.blocks() { 0 } else { keys.len() };
         let ask = |(bucket, key): &(Bucket, Key)| (*bucket, Op::Versions(vec![key.clone()]));
         batch.ops.splice(..0, keys[..operations].iter().map(ask));
         self.probes.insert(seq, Probe { keys, operations });
-        true
     }
 
     /// The request `seq` lists keys of a bucket.
@@ -103,6 +107,9 @@ impl MissingKeys {
 
     /// Takes what a probe has found out of an answer.
     pub fn answered(&mut self, answer: &mut api::Answer) {
+        if self.scans.is_empty() && self.probes.is_empty() {
+            return;
+        }
         let (seq, result) = (answer.seq, &mut answer.result);
         if let Ok(Reply::Walk(WalkReply::Page { found, .. } | WalkReply::Range { found, .. })) =
             result

@@ -280,7 +280,7 @@ impl Conn {
             self.pipeline.rest = write(slot, &mut self.pipeline.out);
             let bytes = self.pipeline.out.len() - before
                 + self.pipeline.rest.as_ref().map_or(0, ListTail::bytes);
-            self.pipeline.answer_bytes = (self.pipeline.answer_bytes / 8 * 7).max(bytes);
+            self.pipeline.note_reply(bytes);
         }
     }
 

@@ -63,6 +63,9 @@ pub struct Pipeline {
     pub(super) answer_bytes: usize,
     /// Bytes of replies that are there and not written yet.
     pub(super) answered_bytes: usize,
+    /// A write has ended without a known outcome. It may yet take effect, and only the node can keep
+    /// later reads behind it.
+    pub has_unknown_outcome: bool,
     pub closing: bool,
     killed: bool,
 }
@@ -85,6 +88,7 @@ impl Pipeline {
             unblocked: None,
             answer_bytes: ANSWER_BYTES_GUESS,
             answered_bytes: 0,
+            has_unknown_outcome: false,
             closing: false,
             killed: false,
         }
@@ -111,7 +115,26 @@ impl Pipeline {
 
     /// Whether no write is in flight and recent answers were small, so that reads may form a run.
     pub fn allows_runs_of_reads(&self) -> bool {
-        self.logged_waiting == 0 && self.answer_bytes < runs::ANSWER_BYTES_MAX
+        self.logged_waiting == 0 && self.has_small_answers()
+    }
+
+    pub fn has_small_answers(&self) -> bool {
+        self.answer_bytes < runs::ANSWER_BYTES_MAX
+    }
+
+    /// A reply of so many bytes was written.
+    pub fn note_reply(&mut self, bytes: usize) {
+        self.answer_bytes = (self.answer_bytes / 8 * 7).max(bytes);
+    }
+
+    /// Whether a read has nothing to wait for, and its reply is wanted.
+    pub fn may_read_at_once(&self) -> bool {
+        self.slots.is_empty() && self.reply_mode == ReplyMode::All && !self.has_unknown_outcome
+    }
+
+    /// Whether no reply is partly written.
+    pub fn is_between_replies(&self) -> bool {
+        self.rest.is_none()
     }
 
     /// Keeps a request until an answer has come.
@@ -163,7 +186,7 @@ impl Pipeline {
         let seq = self.seq_next;
         self.seq_next += 1;
 
-        let slot = Slot { seq, spec, resp3, silent, cost, order, joined: 0, body, timed: None };
+        let slot = Slot { seq, spec, resp3, silent, cost, order, run: 0, body, timed: None };
         self.answered_bytes += slot.weight();
         self.slots.push_back(slot);
     }

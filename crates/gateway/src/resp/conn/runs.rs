@@ -4,21 +4,24 @@
 //! that once, with one lease check or one command in the log, and one message if it is forwarded.
 //!
 //! ```text
-//! GET a | GET b | HGET c f | SET a 1 | INCR b | DEL c | DEL d | LPUSH q x
-//! \______________________/   \______________/   \___________/   \_______/    four requests
+//! GET a | GET b | HGET c f | SET a 1 | INCR b | DEL c | DEL d | LPUSH q x | HSET h f 1
+//! \______________________/   \______________/   \___________/   \____________________/   four requests
 //! ```
 //!
 //! Each command still succeeds or fails alone. A full disk or a full cache refuses a whole request, so
-//! the writes of a run are all of one [`Kind`]. They share a version, so they are of different keys.
-//! Commands on collections and scripts form no runs: the leader groups them, and serves a blocked client
-//! between two pushes. Only the sixteen databases have runs, because the gateway does not know the shards
-//! of other buckets.
+//! the writes of a run are all of one [`Kind`]. They share a version, so writes of strings are of
+//! different keys. A blocked client must be served between two pushes, so commands on lists, sorted sets
+//! and streams form runs only at the leader, which knows that nobody waits. Scripts form none, since one
+//! that runs too long fails its whole request. Only the sixteen databases have runs, because the gateway
+//! does not know the shards of other buckets.
 
-use crate::resp::table::Spec;
+use crate::resp::table::Context;
+use api::leader::Leader;
 use api::{Call, FromConn, Reply};
-use base::{ConnId, Failure, Key};
-use state::keyspace::spec::{FAST, READ};
-use state::kv::{BUCKETS, Batch, Op, Outcome};
+use base::{Bytes, ConnId, Failure, Key};
+use state::keyspace::spec::{DENY_OOM, FAST, Group, READ};
+use state::kv::{Batch, KeyFilter, Op, Outcome};
+use state::redis::changes_elements;
 
 /// Commands in a run. Sixteen values of the largest size fit the limit on one request's answers.
 const COMMANDS_MAX: usize = 16;
@@ -36,30 +39,42 @@ pub enum Kind {
     /// They change TTLs, which only a full disk refuses.
     Expire,
     Delete,
+    /// They add elements to collections.
+    Add,
+    /// They remove elements, and may answer with them.
+    Take,
 }
 
-/// The kind of run that a command of `bytes`, which has become this batch, may be part of.
-pub fn kind(spec: &Spec, batch: &Batch, bytes: usize) -> Option<Kind> {
-    match &batch.ops[..] {
-        [(bucket, _)] if bucket.0 >= BUCKETS || bytes > COMMAND_BYTES_MAX => None,
-        [(_, Op::Get(_))] => Some(Kind::Read),
-        [(_, Op::Set { old: false, .. } | Op::Add(..) | Op::AddDecimal(..))] => Some(Kind::Store),
-        [(_, Op::Expire(..))] => Some(Kind::Expire),
-        [(_, Op::Delete(keys))] if keys.len() == 1 => Some(Kind::Delete),
+/// The kind of run that a command of `bytes`, which has become this operation, may be part of.
+pub fn kind(context: &Context, op: &Op, bytes: usize, leader: &dyn Leader) -> Option<Kind> {
+    let spec = context.spec;
+    match op {
+        _ if !context.db.is_database() || bytes > COMMAND_BYTES_MAX => None,
+        Op::Get(_) => Some(Kind::Read),
+        Op::Set { old: false, .. } | Op::Add(..) | Op::AddDecimal(..) => Some(Kind::Store),
+        Op::Expire(..) => Some(Kind::Expire),
+        Op::Delete(keys) if keys.len() == 1 => Some(Kind::Delete),
+        Op::Command(args) if changes_elements(spec.name) => kind_on_elements(context, args, leader),
         _ => {
-            let is_fast = spec.has(READ) && spec.has(FAST) && batch.cost() <= 2;
-            (is_fast && !batch.writes() && !batch.draws()).then_some(Kind::Read)
+            let is_fast = spec.has(READ) && spec.has(FAST) && op.cost() <= 2;
+            (is_fast && !op.writes() && !op.draws()).then_some(Kind::Read)
         }
     }
 }
 
-/// Whether a run of writes has the key of the write in `next` already.
-pub fn repeats_key(run: &Batch, next: &Batch) -> bool {
-    let key = next.ops.first().and_then(|(_, op)| written_key(op));
-    key.is_some() && run.ops.iter().any(|(_, op)| written_key(op) == key)
+fn kind_on_elements(context: &Context, args: &[Bytes], leader: &dyn Leader) -> Option<Kind> {
+    let Context { db, spec, .. } = *context;
+    // The commands that need only a key are the pops. With a count, one may answer with very much.
+    let is_pop = spec.takes(2);
+    let may_be_awaited = is_pop || !matches!(spec.group, Group::Hashes | Group::Sets);
+    if is_pop && args.len() > 2 || may_be_awaited && !leader.is_unawaited(db, &args[1]) {
+        return None;
+    }
+    Some(if spec.has(DENY_OOM) { Kind::Add } else { Kind::Take })
 }
 
-fn written_key(op: &Op) -> Option<&Key> {
+/// The key of a write of a string, which a run may have only once.
+pub fn written_key(op: &Op) -> Option<&Key> {
     match op {
         Op::Set { key, .. } | Op::Add(key, _) | Op::AddDecimal(key, _) | Op::Expire(key, ..) => {
             Some(key)
@@ -67,6 +82,16 @@ fn written_key(op: &Op) -> Option<&Key> {
         Op::Delete(keys) => keys.first(),
         _ => None,
     }
+}
+
+/// Whether a run does not write this key yet. `keys` remembers those that it does.
+pub fn has_new_key(run: &Batch, key: Option<&Key>, keys: &mut KeyFilter) -> bool {
+    let Some(key) = key else { return true };
+    if let [(_, first)] = &run.ops[..] {
+        *keys = KeyFilter::default();
+        written_key(first).into_iter().for_each(|first| _ = keys.insert(first));
+    }
+    keys.insert(key)
 }
 
 /// The batch of the request `first`, if that is the last in `out` and can take the command with the

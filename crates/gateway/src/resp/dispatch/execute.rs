@@ -18,6 +18,7 @@ use crate::resp::server::{access, discovery, login};
 use crate::resp::table::{
     self, CallCommand as C, Context, FlowCommand as F, LocalCommand as L, Run, Spec,
 };
+use api::leader::Leader;
 use api::leaderless::Ask;
 use api::{Call, FromConn, channel};
 use base::{Bytes, Time};
@@ -41,24 +42,24 @@ const ROLE_WAIT: Duration = Duration::from_secs(1);
 pub fn execute(
     conn: &mut Conn,
     server: &mut Server,
-    now: Time,
-    spec: &'static Spec,
+    context: &Context,
     args: &[Bytes],
     cost: usize,
+    leader: &mut dyn Leader,
     out: &mut Vec<FromConn>,
 ) -> Option<Unblock> {
-    let context = Context { now, db: conn.state.db, spec };
+    let Context { now, spec, .. } = *context;
     if server.pause.delays(now, spec) {
-        send_and_retry(conn, server, &context, sleep(LOOK_MS), args, cost, out);
+        send_and_retry(conn, server, context, sleep(LOOK_MS), args, cost, out);
         return None;
     }
-    if server.guard.is_ruled() && access::hides_keys(conn, server, &context, args) {
-        scan_filtered(conn, server, &context, args, cost, out);
+    if server.guard.is_ruled() && access::hides_keys(conn, server, context, args) {
+        scan_filtered(conn, server, context, args, cost, out);
         return None;
     }
-    if let Some(plan) = plan_for_bucket(conn, server, &context, args) {
+    if let Some(plan) = plan_for_bucket(conn, server, context, args) {
         match plan {
-            Ok(plan) => send_for_bucket(conn, server, &context, args, plan, cost, out),
+            Ok(plan) => send_for_bucket(conn, server, context, args, plan, cost, out),
             Err(wrong) => conn.error(wrong),
         }
         return None;
@@ -68,7 +69,7 @@ pub fn execute(
             Ok((op, _)) if conn.pipeline.must_wait(op.writes(), || op.keys().count()) => {
                 conn.pipeline.stall(args, cost);
             }
-            Ok((op, shape)) => drop(send_op(conn, server, &context, (op, shape), cost, out)),
+            Ok((op, shape)) => drop(send_op(conn, server, context, (op, shape), cost, leader, out)),
             Err(wrong) => conn.error(wrong),
         },
         // A subscriber must see what this client wrote before.
@@ -84,20 +85,20 @@ pub fn execute(
         }
         Run::Data => {
             let op = Op::Command(access::command(&conn.state, server, spec, args));
-            let seq = send_op(conn, server, &context, (op, Shape::Plain), cost, out);
+            let seq = send_op(conn, server, context, (op, Shape::Plain), cost, leader, out);
             if spec.has(table::BLOCKING) && state::redis::patience_ms(args).is_some() {
                 conn.pipeline.wait_for(seq); // As Redis does: what follows comes after it.
             }
         }
         Run::Call(_) | Run::Local(_) if waits_for_host(conn, server, now, spec, args) => {
-            send_and_retry(conn, server, &context, sleep(HOST_MS), args, cost, out);
+            send_and_retry(conn, server, context, sleep(HOST_MS), args, cost, out);
         }
         Run::Call(C::Subscribe | C::Unsubscribe) if conn.is_of_sentinel => {
             reply(conn, server, spec, |conn, server, buffer| {
                 sentinel::subscribe(server, conn, spec, args, buffer);
             });
         }
-        Run::Call(command) => match handlers::call(command, conn, server, &context, args) {
+        Run::Call(command) => match handlers::call(command, conn, server, context, args) {
             Ok((call, format)) => {
                 let changes = match &format {
                     Format::Channel(shown) => shown.changes_mode(),
@@ -115,7 +116,7 @@ pub fn execute(
                 handlers::local(command, conn, server, now, args, buffer)
             });
         }
-        Run::Flow(command) => return flow(command, conn, server, &context, args, cost, out),
+        Run::Flow(command) => return flow(command, conn, server, context, args, cost, out),
     }
     None
 }

@@ -11,6 +11,7 @@ use crate::resp::reply::errors;
 use crate::resp::server::shared::Server;
 use crate::resp::server::{audit, monitor};
 use api::FromConn;
+use api::leader::Leader;
 use api::parsed::{ParseAhead, ParsedRead};
 use base::Time;
 use wire::resp::{Limits, Parser, Step};
@@ -40,8 +41,8 @@ pub fn receive(
     conn: &mut Conn,
     server: &mut Server,
     now: Time,
-    bytes: &[u8],
-    mut ahead: Option<ParsedRead<'_>>,
+    (bytes, mut ahead): (&[u8], Option<ParsedRead<'_>>),
+    leader: &mut dyn Leader,
     out: &mut Vec<FromConn>,
 ) -> usize {
     if conn.pipeline.closing {
@@ -69,7 +70,7 @@ pub fn receive(
                 if server.options.policy.audit {
                     audit::record(conn, server, now, &args);
                 }
-                timed_request(conn, server, now, &mut args, cost, out);
+                timed_request(conn, server, now, &mut args, cost, leader, out);
                 args.clear();
                 *conn.parser.args() = args;
             }

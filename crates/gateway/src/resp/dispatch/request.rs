@@ -11,6 +11,7 @@
 
 use super::admit::admit;
 use super::execute::execute;
+use super::send::{may_write_at_once, write_answer};
 use super::send::{refuse, reply, reply_ok, send_and_retry, write_answered};
 use crate::guard::sleep;
 use crate::resp::commands::pause::Unblock;
@@ -23,6 +24,7 @@ use crate::resp::server::access::{self, Ready};
 use crate::resp::server::shared::Server;
 use crate::resp::server::{audit, discovery, quota, revocation};
 use crate::resp::table::{self, Context, Run, Spec};
+use api::leader::{self, Leader};
 use api::{Answer, FromConn, Reply};
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, ConnId, Failure, Mono, NotDone, Time};
@@ -44,10 +46,11 @@ pub fn timed_request(
     now: Time,
     args: &mut Vec<Bytes>,
     cost: usize,
+    leader: &mut dyn Leader,
     out: &mut Vec<FromConn>,
 ) {
     let seq = conn.pipeline.seq_next;
-    request(conn, server, now, args, cost, out);
+    request(conn, server, now, args, cost, leader, out);
     server.stats.count_errors(&mut conn.pipeline.out);
     // One that is kept comes here again.
     let Some(spec) = conn.accepted.take().filter(|_| conn.pipeline.stalled.is_none()) else {
@@ -90,6 +93,7 @@ fn request(
     now: Time,
     args: &[Bytes],
     cost: usize,
+    leader: &mut dyn Leader,
     out: &mut Vec<FromConn>,
 ) {
     if conn.pipeline.exceeds_bytes_in_flight(cost) {
@@ -168,7 +172,10 @@ fn request(
             Out::new(buffer, false).bulk(&access::users_without_secrets(server));
         }),
         _ => {
-            if let Some(Unblock { id, error }) = execute(conn, server, now, spec, args, cost, out) {
+            let context = Context { now, db: conn.state.db, spec };
+            if let Some(Unblock { id, error }) =
+                execute(conn, server, &context, args, cost, leader, out)
+            {
                 let unblocked = server.with(id, |_, other| unblock(other, error, out));
                 reply(conn, server, spec, |conn, _, buffer| {
                     Out::new(buffer, conn.state.resp3).integer(i64::from(unblocked == Some(true)));
@@ -206,15 +213,39 @@ pub fn answer(
         reply_to_unblocked(reply, error);
     }
     let Some(at) = conn.pipeline.slot_of(answer.seq) else { return };
+    conn.pipeline.has_unknown_outcome |= matches!(answer.result, Err(Failure::Unknown));
     let Answer { conn: id, seq, more, .. } = answer;
-    match std::mem::take(&mut conn.pipeline.slots[at].joined) {
-        0 => answer_command(conn, server, now, answer, out),
-        joined => {
-            for (seq, result) in (seq..).zip(runs::split(answer.result, 1 + usize::from(joined))) {
+    let commands = std::mem::take(&mut conn.pipeline.slots[at].run);
+    if commands == 0 {
+        return answer_command(conn, server, now, answer, out);
+    }
+    let is_next = at == 0 && may_write_at_once(conn, server, api::weight(&answer.result));
+    match answer.result {
+        Ok(Reply::Kv(Outcome::Answers(answers))) if is_next && answers.len() == commands => {
+            answers.into_iter().for_each(|answer| complete_first(conn, server, now, answer));
+            resume(conn, server, now, out);
+        }
+        result => {
+            for (seq, result) in (seq..).zip(runs::split(result, commands)) {
                 answer_command(conn, server, now, Answer { conn: id, seq, more, result }, out);
             }
         }
     }
+}
+
+/// Completes the command of a run that is next to be written, without keeping its answer.
+fn complete_first(conn: &mut Conn, server: &mut Server, now: Time, answer: kv::Answer) {
+    let slot = conn.pipeline.slots.pop_front().expect("each command of a run has a slot");
+    let Slot { seq, spec, resp3, silent, cost, order, body, timed, .. } = slot;
+    let Body::Waiting(Format::Kv(shape)) = body else { unreachable!("a run is answered once") };
+    server.stats.count_lookup(spec, &answer);
+    if !silent {
+        write_answer(conn, server, now, (spec, resp3), (answer, shape));
+    }
+    if let Some(timed) = timed {
+        took(conn, server, now, spec, timed);
+    }
+    conn.pipeline.settle(seq, cost, order);
 }
 
 fn answer_command(
@@ -225,11 +256,10 @@ fn answer_command(
     out: &mut Vec<FromConn>,
 ) {
     let Some(at) = conn.pipeline.slot_of(answer.seq) else { return };
-    if conn.pipeline.slots[at].spec.has(table::READ)
-        && let Ok(Reply::Kv(Outcome::Answers(answers))) = &answer.result
+    if let Ok(Reply::Kv(Outcome::Answers(answers))) = &answer.result
+        && let Some(first) = answers.first()
     {
-        let found = !matches!(answers.first(), Some(kv::Answer::Nil));
-        *(if found { &mut server.stats.hits } else { &mut server.stats.misses }) += 1;
+        server.stats.count_lookup(conn.pipeline.slots[at].spec, first);
     }
     let slot = &conn.pipeline.slots[at];
     if (slot.spec.group == Group::Scripting || matches!(slot.body, Body::Waiting(Format::Exec(_))))
@@ -271,7 +301,7 @@ fn resume(conn: &mut Conn, server: &mut Server, now: Time, out: &mut Vec<FromCon
     if conn.pipeline.barrier.is_none()
         && let Some((mut args, cost)) = conn.pipeline.stalled.take()
     {
-        timed_request(conn, server, now, &mut args, cost, out);
+        timed_request(conn, server, now, &mut args, cost, &mut leader::Absent, out);
         if conn.pipeline.stalled.is_none() {
             conn.partial_scan = None;
         }

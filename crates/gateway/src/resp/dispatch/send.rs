@@ -4,55 +4,106 @@
 use crate::resp::commands::info;
 use crate::resp::conn::pipeline::ReplyMode;
 use crate::resp::conn::{Conn, runs};
+use crate::resp::reply::answer;
 use crate::resp::reply::errors::{self, CommandError};
 use crate::resp::reply::format::Format;
 use crate::resp::reply::slot::{Order, SMALL};
+use crate::resp::server::quota;
 use crate::resp::server::shared::Server;
 use crate::resp::table::{self, Context, Spec};
+use api::leader::Leader;
 use api::trace::{Begin, Protocol};
 use api::{Call, Consistency, FromConn, Request};
 use base::time::MILLISECOND;
 use base::{Bytes, Mono, Time};
 use bytes::BytesMut;
 use state::keyspace::denials;
-use state::kv::{Batch, Op};
+use state::kv::{Answer, Batch, Op};
 use state::redis::{Shape, has_rules};
 use std::time::Duration;
 use wire::resp::Out;
 
-/// Sends one operation, as part of the connection's last request if it can [join](runs) that.
+/// So many bytes of replies may wait for the socket when answers are written without being kept.
+const AT_ONCE_BYTES_MAX: usize = 64 << 10;
+
+/// Has one operation executed: at once if the leader is here and can, or as part of the connection's
+/// last request if it can [join](runs) that, or as a request of its own.
 pub fn send_op(
     conn: &mut Conn,
     server: &mut Server,
     context: &Context,
     (op, shape): (Op, Shape),
     cost: usize,
+    leader: &mut dyn Leader,
     out: &mut Vec<FromConn>,
 ) -> u64 {
     let Context { now, db, spec } = *context;
-    let (mut batch, seq) = (Batch::one(db, op), conn.pipeline.seq_next);
-    let is_probe = conn.watch.missing.probe(seq, &mut batch);
-    let is_plain = !is_probe && conn.tracking.is_none() && !may_trace(conn, server);
-    let kind = runs::kind(spec, &batch, cost).filter(|kind| match kind {
-        _ if !is_plain => false,
+    let seq = conn.pipeline.seq_next;
+    let is_plain =
+        conn.watch.missing.is_empty() && conn.tracking.is_none() && !may_trace(conn, server);
+    let kind = if is_plain { runs::kind(context, &op, cost, leader) } else { None };
+    if kind == Some(runs::Kind::Read)
+        && conn.pipeline.may_read_at_once()
+        && may_write_at_once(conn, server, 0)
+        && let Some(answer) = leader.read(conn.id, db, &op)
+    {
+        server.joined += 1;
+        server.stats.count_lookup(spec, &answer);
+        write_answer(conn, server, now, (spec, conn.state.resp3), (answer, shape));
+        return seq;
+    }
+    let kind = kind.filter(|kind| match kind {
         runs::Kind::Read => conn.pipeline.allows_runs_of_reads(),
+        runs::Kind::Take => conn.pipeline.has_small_answers(),
         // The node would refuse the whole run for one value that is too large.
         _ => cost <= server.options.value_bytes_max,
     });
+    let written_key = runs::written_key(&op);
     if let Some((first, kind)) = conn.pipeline.run.filter(|(_, of_run)| Some(*of_run) == kind)
         && let Some(open) = runs::open_batch(out, (conn.id, first), seq)
-        && !runs::repeats_key(open, &batch)
+        && runs::has_new_key(open, written_key, &mut server.run_keys)
         && let Some(at) = conn.pipeline.slot_of(first)
     {
-        open.ops.append(&mut batch.ops);
-        conn.pipeline.slots[at].joined += 1;
+        open.ops.push((db, op));
+        conn.pipeline.slots[at].run += 1;
         server.joined += 1;
         let order = if kind == runs::Kind::Read { Order::Reads } else { Order::Logged };
         conn.pipeline.await_answer(spec, conn.state.resp3, cost, order, Format::Kv(shape));
         return seq;
     }
+    let mut batch = Batch::one(db, op);
+    conn.watch.missing.probe(seq, &mut batch);
     conn.pipeline.run = kind.map(|kind| (seq, kind));
-    send(conn, server, now, spec, Call::Kv(batch), Format::Kv(shape), cost, out)
+    send(conn, server, now, spec, Call::Kv(batch), Format::Kv(shape), cost, out);
+    if let Some(slot) = conn.pipeline.slots.back_mut() {
+        slot.run = kind.is_some().into();
+    }
+    seq
+}
+
+/// Whether answers of so many bytes, which are the connection's next, can go straight to its output.
+pub fn may_write_at_once(conn: &Conn, server: &Server, bytes: usize) -> bool {
+    conn.pipeline.is_between_replies()
+        && conn.subscriber.bytes() == 0
+        && conn.pipeline.out.len() + bytes <= AT_ONCE_BYTES_MAX.min(server.options.output_bytes_max)
+        && !server.conns.is_over_limit()
+}
+
+/// Writes the answer to an operation, which is the connection's next reply.
+pub fn write_answer(
+    conn: &mut Conn,
+    server: &mut Server,
+    now: Time,
+    (spec, resp3): (&Spec, bool),
+    (answer, shape): (Answer, Shape),
+) {
+    quota::count_output(conn, now, api::weight_of_one(&answer));
+    let (answer, output) = (shape.say(answer, spec.name), &mut conn.pipeline.out);
+    let before = output.len();
+    output.write(|buffer| answer::write(&answer, &mut Out::new(buffer, resp3)));
+    let bytes = output.len() - before;
+    server.stats.count_errors(output);
+    conn.pipeline.note_reply(bytes);
 }
 
 /// Sends a request to the node and takes a slot for its reply.
@@ -170,6 +221,9 @@ pub fn reply_ok(conn: &mut Conn, server: &mut Server, spec: &'static Spec, text:
 
 /// Writes the replies at the front of the queue whose answers have arrived.
 pub fn write_answered(conn: &mut Conn, server: &mut Server) {
+    if conn.pipeline.all_written() && conn.subscriber.bytes() == 0 {
+        return;
+    }
     conn.write_answered(server.options.output_bytes_max, |slot, output| {
         let rest = slot.write(|asked, status| info::text(asked, status, server), output);
         server.stats.count_errors(output);

@@ -80,6 +80,14 @@ impl Output {
 
     /// Has something written behind all that waits.
     pub fn write(&mut self, write: impl FnOnce(&mut BytesMut)) {
+        if self.behind.is_empty() && self.first.len() < PIECE_BYTES {
+            let before = self.first.len();
+            write(&mut self.first);
+            if let Some(code) = error_code(&self.first[before..]) {
+                self.errors.push(code);
+            }
+            return;
+        }
         let mut piece = self.open();
         let before = piece.len();
         write(&mut piece);
@@ -87,13 +95,9 @@ impl Output {
         self.close(piece);
     }
 
-    /// Remembers a reply's first word if it is an error. As in Redis, one without a short first word is `ERR`.
+    /// Remembers a reply's first word if it is an error.
     pub fn note_error(&mut self, reply: &[u8]) {
-        if let [b'-', text @ ..] = reply {
-            let mut line = text.iter().take(32).take_while(|byte| **byte != b'\r');
-            let code = line.position(|byte| *byte == b' ').map_or(&b"ERR"[..], |end| &text[..end]);
-            self.errors.push(code.to_vec());
-        }
+        self.errors.extend(error_code(reply));
     }
 
     /// One of these words.
@@ -108,6 +112,13 @@ impl Output {
             self.behind.push_back(piece);
         }
     }
+}
+
+/// The first word of a reply that is an error. As in Redis, one without a short first word is `ERR`.
+fn error_code(reply: &[u8]) -> Option<Vec<u8>> {
+    let [b'-', text @ ..] = reply else { return None };
+    let mut line = text.iter().take(32).take_while(|byte| **byte != b'\r');
+    Some(line.position(|byte| *byte == b' ').map_or(&b"ERR"[..], |end| &text[..end]).to_vec())
 }
 
 #[cfg(test)]

@@ -31,8 +31,8 @@ pub struct Slot {
     pub cost: usize,
     /// What it means for the order of the connection's requests.
     pub order: Order,
-    /// How many of the next slots are answered by this one's request, as a run.
-    pub joined: u8,
+    /// If its request is a run: how many slots that answers, from this one on.
+    pub run: usize,
     /// What is known of the reply.
     pub body: Body,
     /// When it went to the node, and its words, while it is being timed.

@@ -83,6 +83,11 @@ impl Connections {
             || self.exceeds(conn, more, self.held_bytes_max)
     }
 
+    /// Whether all connections together use more than they may.
+    pub fn is_over_limit(&self) -> bool {
+        self.memory_bytes > self.held_bytes_max
+    }
+
     /// Frees memory if the total is above the limit, first by dropping replies to reads.
     pub fn free_memory(&mut self, stats: &mut Stats) {
         let allowed = self.held_bytes_max;

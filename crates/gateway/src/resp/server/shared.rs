@@ -15,6 +15,7 @@ use crate::resp::options::Options;
 use crate::resp::surroundings::{CachePart, KeyCount, ProcessUsage};
 use crate::sampler::Sampler;
 use base::{ConnId, Mono, Random, Time};
+use state::kv::KeyFilter;
 use state::users::{DEFAULT, Denied, User};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,6 +54,8 @@ pub struct Server {
     pub other_clients: String,
     /// See [`api::Gateway::take_joined`].
     pub joined: u64,
+    /// The keys of the run of writes that is open. Only that of the last request is.
+    pub run_keys: KeyFilter,
 }
 
 impl Server {
@@ -79,6 +82,7 @@ impl Server {
             other_cache_parts: Vec::new(),
             other_clients: String::new(),
             joined: 0,
+            run_keys: KeyFilter::default(),
         }
     }
 

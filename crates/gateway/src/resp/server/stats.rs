@@ -2,8 +2,10 @@
 
 use crate::resp::reply::output::Output;
 use crate::resp::surroundings::ProcessUsage;
+use crate::resp::table::{READ, Spec};
 use base::Mono;
 use base::time::SECOND;
+use state::kv::Answer;
 use std::collections::BTreeMap;
 
 /// Numbers for INFO.
@@ -36,6 +38,13 @@ impl Stats {
             let rate =
                 |at: usize| totals[at].saturating_sub(before[at]) * 1000 / (elapsed_ns / 1_000_000);
             (self.rates, self.measured) = (std::array::from_fn(rate), Some((now, totals)));
+        }
+    }
+
+    /// Counts a command's answer as a hit or a miss, if it reads.
+    pub fn count_lookup(&mut self, spec: &Spec, answer: &Answer) {
+        if spec.has(READ) {
+            *(if matches!(answer, Answer::Nil) { &mut self.misses } else { &mut self.hits }) += 1;
         }
     }
 

@@ -18,7 +18,7 @@ use api::trace::Step;
 use base::codec::{DecodeError, Reader};
 use base::{Bytes, Entry, EntryKind, Failure, Index, Mono, NodeId, Stamp};
 use large::LargeEntry;
-use results::{deleted_keys, store};
+use results::{answer_shares, deleted_keys, store};
 use state::Changes;
 use state::machine::Command;
 use std::collections::VecDeque;
@@ -263,6 +263,7 @@ impl Applier {
             loaded.events = cx.core.events;
         }
         let (count, mut changes) = (commands.len() as u64, Changes::new());
+        let mut shares = ours.as_ref().map_or(&[][..], |ours| &ours.shares);
         for (position, command) in commands.iter().enumerate() {
             let stamp = Stamp(entry.stamp.0 - (count - 1 - position as u64));
             let applied = cx.data.machine.apply(stamp, command, &loaded, &mut changes);
@@ -289,6 +290,12 @@ impl Applier {
                 cx.with_driver(|driver, cx| driver.command_applied(cx, origin, stamp, reply));
             match (reply, origin) {
                 (None, _) => {}
+                (Some(reply), _) if shares.first().is_some_and(|it| it.place == position) => {
+                    let own;
+                    (own, shares) =
+                        shares.split_at(shares.partition_point(|it| it.place == position));
+                    answer_shares(cx.core, own, reply);
+                }
                 (Some(reply), Some(origin)) => {
                     cx.core.reply_applied(origin, api_reply(reply, entry.index));
                 }

@@ -3,11 +3,12 @@
 use crate::core::{Core, Followup};
 use crate::replica::context::Context;
 use crate::replica::write::Writer;
+use crate::replica::write::draft::Share;
 use api::{Reply, channel};
 use base::{Failure, Index, Stamp};
 use state::keyspace::row;
-use state::kv::Bucket;
 use state::kv::BucketKind::{Database, Hashed, Ordered};
+use state::kv::{Bucket, Outcome};
 use state::{Change, Changes, ShardKind, two_phase};
 use std::collections::BTreeSet;
 
@@ -39,6 +40,19 @@ pub(super) fn store(
     }
     cx.driver.rows_changed(changes);
     cx.data.write(cx.core, changes);
+}
+
+/// Gives each client its part of the answers to a joint command.
+pub(super) fn answer_shares(core: &mut Core, shares: &[Share], reply: state::Reply) {
+    let state::Reply::Kv(Outcome::Answers(answers)) = reply else {
+        unreachable!("a joint command has no condition and never blocks")
+    };
+    let mut answers = answers.into_iter();
+    for Share { origin, ops, .. } in shares {
+        let mut own = Vec::with_capacity(*ops);
+        (0..*ops).for_each(|_| own.extend(answers.next()));
+        core.reply(*origin, Ok(Reply::Kv(Outcome::Answers(own))));
+    }
 }
 
 /// How many keys of clients these changes delete. A sweep may delete one several times.
@@ -92,7 +106,7 @@ pub(in crate::replica) fn api_reply(reply: state::Reply, index: Index) -> Result
 }
 
 fn integer(number: i64) -> Reply {
-    Reply::Kv(state::kv::Outcome::Answers(vec![state::kv::Answer::Integer(number)]))
+    Reply::Kv(Outcome::Answers(vec![state::kv::Answer::Integer(number)]))
 }
 
 fn meta_failure(answer: &state::meta::Answer) -> Option<base::Refusal> {

@@ -97,12 +97,15 @@ impl Caches {
 
     /// Notes that a request uses its keys. As in Redis, asking for a key's type or TTL is no use of it.
     pub fn touch(&mut self, batch: &Batch, now: Stamp) {
-        for (bucket, op) in &batch.ops {
-            if let Some(cache) = self.led.get_mut(bucket)
-                && !matches!(op, Op::Exists(_) | Op::Type(_) | Op::TimeToLive(_) | Op::ExpiresAt(_))
-            {
-                op.keys().for_each(|key| cache.recency.touch(key, now));
-            }
+        batch.ops.iter().for_each(|(bucket, op)| self.touch_op(*bucket, op, now));
+    }
+
+    /// The same for one operation.
+    pub fn touch_op(&mut self, bucket: Bucket, op: &Op, now: Stamp) {
+        if let Some(cache) = self.led.get_mut(&bucket)
+            && !matches!(op, Op::Exists(_) | Op::Type(_) | Op::TimeToLive(_) | Op::ExpiresAt(_))
+        {
+            op.keys().for_each(|key| cache.recency.touch(key, now));
         }
     }
 

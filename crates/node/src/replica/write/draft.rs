@@ -13,8 +13,10 @@ use std::collections::VecDeque;
 /// An entry that is being put together.
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Draft {
+    /// Who waits for each command. Once it is [sealed](Self::seal), those with shares follow.
     pub origins: Vec<Origin>,
     pub commands: Vec<Command>,
+    pub shares: Vec<Share>,
     pub answers: VecDeque<(usize, state::Reply)>,
     bytes: usize,
     /// It takes no more.
@@ -25,20 +27,42 @@ pub(in crate::replica) struct Draft {
     pub blocked: Vec<u64>,
 }
 
+/// A local client's part of a command that joins several requests.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replica) struct Share {
+    /// The command's place in its entry.
+    pub place: usize,
+    pub origin: Origin,
+    /// So many of the command's next answers are the client's.
+    pub ops: usize,
+}
+
 impl Draft {
     pub fn with_capacity(count: usize) -> Draft {
         let (origins, commands) = (Vec::with_capacity(count), Vec::with_capacity(count));
         Draft { origins, commands, ..Draft::default() }
     }
 
+    /// How many more requests it takes, and how many bytes.
+    pub fn room(&self, options: &Options) -> (usize, usize) {
+        let bytes_max = options.entry_bytes_max.min(options.entry_whole_bytes_max);
+        let requests = self.origins.len() + self.shares.len();
+        (options.entry_commands_max.saturating_sub(requests), bytes_max.saturating_sub(self.bytes))
+    }
+
     pub fn takes(&self, next: &Command, options: &Options) -> bool {
+        let (requests, bytes) = self.room(options);
         self.origins.is_empty()
             || (!self.closed
-                && self.origins.len() < options.entry_commands_max
-                && self.bytes + next.bytes_about()
-                    <= options.entry_bytes_max.min(options.entry_whole_bytes_max)
+                && requests > 0
+                && next.bytes_about() <= bytes
                 && !self.is_large(options)
                 && !is_large(std::slice::from_ref(next), options))
+    }
+
+    /// No more commands follow, so all who wait for the entry can be listed together.
+    pub fn seal(&mut self) {
+        self.origins.extend(self.shares.iter().map(|share| share.origin));
     }
 
     /// Whether there is a command in it that does much, and has an entry of its own.

@@ -3,7 +3,7 @@
 //! When such an entry is applied, its clients get their answers. If an entry of another term is applied in
 //! its place, the commands did not happen. If a snapshot skips the entry, the outcome is unknown.
 
-use super::draft::Draft;
+use super::draft::{Draft, Share};
 use crate::core::{Core, Origin};
 use base::{ConnId, Entry, Failure, Index, Mono, NodeId, NotDone, Stamp, Term};
 use state::{Command, IdMap};
@@ -32,6 +32,7 @@ pub(in crate::replica) struct Pending {
     /// The stamp of its first command.
     pub first: Stamp,
     pub origins: Vec<Origin>,
+    pub shares: Vec<Share>,
     /// What is in it, so that whoever wrote it need not read it back.
     pub commands: Vec<Command>,
     /// What those commands answer that were carried out already, by their places, in order.
@@ -73,11 +74,11 @@ impl InFlight {
         (since, first): (Mono, Stamp),
         draft: Draft,
     ) {
-        let Draft { origins, commands, answers, .. } = draft;
+        let Draft { origins, shares, commands, answers, .. } = draft;
         for stream in origins.iter().filter_map(|origin| origin.stream(me)) {
             self.last_of.insert(stream, index);
         }
-        let pending = Pending { term, index, since, first, origins, commands, answers };
+        let pending = Pending { term, index, since, first, origins, shares, commands, answers };
         self.pending.push_back(pending);
     }
 

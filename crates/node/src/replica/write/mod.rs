@@ -8,6 +8,7 @@
 //! | `queue`, `paced`, `deferred`, `fenced` | the commands that are not in the log yet |
 //! | `draft`, `upload` | the next entry, and one that is logged in parts |
 //! | `executor`, `compute`, `group`, `sweep` | commands that the leader executes before it logs their changes |
+//! | `joint` | simple writes of several clients that become one command |
 //! | `evict` | writes to caches that are full, and the keys that an eviction must spare |
 //! | `in_flight` | the proposed entries, until their clients are answered |
 
@@ -19,6 +20,7 @@ mod executor;
 mod fenced;
 mod group;
 pub mod in_flight;
+mod joint;
 pub mod paced;
 mod queue;
 mod sweep;
@@ -27,7 +29,6 @@ mod upload;
 use super::context::Context;
 use super::data::Data;
 use super::member::{Member, not_done};
-use crate::core::options::Options;
 use crate::core::{Core, Origin};
 use crate::machine::Proposal;
 use base::{Entry, Failure, Index, Mono, NotDone, Stamp};
@@ -43,6 +44,8 @@ use upload::Upload;
 /// Entries of ours under way from which on a few more commands wait. With two, one is on its way to
 /// the disks while answers to the other leave and new requests come.
 const ENTRIES_AHEAD: usize = 2;
+/// The same on a slow disk. A command that waits there misses the next sync, and takes three.
+const ENTRIES_AHEAD_OF_SLOW_DISK: usize = 32;
 
 /// When a log that had no room may have some.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -75,18 +78,19 @@ impl Writer {
     }
 
     /// Whether commands wait that could enter the log now.
-    pub fn has_proposals(&self, member: &Member, data: &Data, options: &Options) -> bool {
+    pub fn has_proposals(&self, member: &Member, data: &Data, core: &Core) -> bool {
         if self.upload.is_some() {
-            return Upload::has_room(&member.raft, options);
+            return Upload::has_room(&member.raft, &core.options);
         }
-        !self.queue.ready.is_empty() && !self.is_halted(data) && !self.gathers(member, options)
+        !self.queue.ready.is_empty() && !self.is_halted(data) && !self.gathers(member, core)
     }
 
     /// Whether commands should wait for more, since they would fill no entry and others come first.
-    fn gathers(&self, member: &Member, options: &Options) -> bool {
-        (self.is_in_rotation || self.in_flight.pending.len() >= ENTRIES_AHEAD)
-            && self.queue.ready.len() < options.entry_commands_max
-            && self.queue.bytes < options.entry_bytes_max
+    fn gathers(&self, member: &Member, core: &Core) -> bool {
+        let ahead = if core.has_slow_syncs { ENTRIES_AHEAD_OF_SLOW_DISK } else { ENTRIES_AHEAD };
+        (self.is_in_rotation || self.in_flight.pending.len() >= ahead)
+            && self.queue.ready.len() < core.options.entry_commands_max
+            && self.queue.bytes < core.options.entry_bytes_max
             && member.raft.takes_proposals()
     }
 
@@ -115,7 +119,7 @@ impl Writer {
         }
         self.queue.wake_next();
         self.log_parts(cx);
-        if self.upload.is_some() || !self.has_proposals(cx.member, cx.data, &cx.core.options) {
+        if self.upload.is_some() || !self.has_proposals(cx.member, cx.data, cx.core) {
             return;
         }
         self.queue.halt = self.begin_locks(cx.member, cx.data, cx.core.now.mono).map(Halt::Applied);
@@ -169,7 +173,8 @@ impl Writer {
         self.in_flight.pending.back().filter(|_| cx.member.leads()).map(|pending| pending.index)
     }
 
-    fn append(&mut self, cx: &mut Context, draft: Draft) {
+    fn append(&mut self, cx: &mut Context, mut draft: Draft) {
+        draft.seal();
         if draft.bytes() > cx.core.options.entry_whole_bytes_max {
             self.upload = Some(Upload::new(cx, draft));
             return match self.log_part(cx) {
@@ -306,6 +311,9 @@ fn fill(cx: &mut Context, on: &mut Drafting) {
         if !on.queue.ready.front().is_some_and(takes) || on.queue.halt.is_some() || *on.budget == 0
         {
             return;
+        }
+        if joint::join_writes(cx, on) {
+            continue;
         }
         if let Some(group) = group::take_group(cx, on) {
             group::compute_group(cx, on, group);

@@ -3,6 +3,7 @@
 use crate::core::subscribers::Subscribers;
 use base::{Bytes, Stamp};
 use state::keyspace::events::Events;
+use state::keyspace::row;
 use state::kv::Bucket;
 use state::two_phase::Shortage;
 use state::{RowKey, Rows};
@@ -49,8 +50,8 @@ impl Rows for Known<'_> {
         self.has_waited
     }
 
-    fn time_of(&self, key: &RowKey) -> Option<Stamp> {
-        self.times.get(key).copied()
+    fn time_of(&self, bucket: Bucket, key: &[u8]) -> Option<Stamp> {
+        self.times.get(&row::place(bucket, key)).copied()
     }
 
     fn events(&self) -> Events {

@@ -87,11 +87,11 @@ impl Row {
     pub fn encode(&self) -> Bytes {
         let expiry = if self.expires_at_ms.is_some() { 8 } else { 0 };
         let mut out = Writer::with_capacity(10 + expiry + self.value.len());
-        out.u8(FORMAT);
         let expires = if self.expires_at_ms.is_some() { HAS_EXPIRY } else { 0 };
         let journal = if self.may_have_journal() { MAY_HAVE_JOURNAL } else { 0 };
-        out.u8(expires | journal | (self.kind as u8) << KIND_SHIFT);
-        out.u64(self.stamp.0);
+        let flags = expires | journal | (self.kind as u8) << KIND_SHIFT;
+        let [a, b, c, d, e, f, g, h] = self.stamp.0.to_le_bytes();
+        out.raw(&[FORMAT, flags, a, b, c, d, e, f, g, h]);
         if let Some(end) = self.expires_at_ms {
             out.u64(end);
         }
@@ -124,7 +124,7 @@ impl Row {
 
     /// The value in a row's bytes, if it is a string that never expires. Most rows are, and this
     /// is much cheaper than [`Row::decode`].
-    pub(crate) fn lasting_string(bytes: &[u8]) -> Option<&[u8]> {
+    pub fn lasting_string(bytes: &[u8]) -> Option<&[u8]> {
         bytes.strip_prefix(&[FORMAT, (Kind::String as u8) << KIND_SHIFT])?.get(size_of::<u64>()..)
     }
 
