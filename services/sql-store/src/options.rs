@@ -18,8 +18,11 @@ pub struct Options {
     /// How long a commit without an answer asks for its outcome, and how much longer than its locks
     /// the snapshots and outcomes of a silent node are kept. Default 2 minutes.
     pub resolve_timeout: Duration,
-    /// A transaction of more bytes is staged in the bucket in chunks of twice this size, and
-    /// applied in steps. Default 512 KiB, which keeps calls and log entries short.
+    /// A transaction of more bytes is staged in the bucket, and applied in steps. Default 2.5 MiB,
+    /// which holds the rows and the events of a dump's statement.
+    pub small_bytes: usize,
+    /// The size of such a step, and half that of a staged chunk. Default 512 KiB, which keeps calls
+    /// and log entries short.
     pub step_bytes: usize,
     /// The most rows in such a step. Other writes to its shard wait for a step. Default 8,192.
     pub step_rows: usize,
@@ -56,6 +59,7 @@ impl Default for Options {
             client_timeout: Duration::from_secs(10),
             call_timeout: Duration::from_secs(30),
             resolve_timeout: Duration::from_secs(120),
+            small_bytes: 5 << 19,
             step_bytes: 512 << 10,
             step_rows: 8_192,
             timestamps_ahead: 4_096,

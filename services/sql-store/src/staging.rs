@@ -72,8 +72,11 @@ impl<'a> Stager<'a> {
     }
 
     fn is_large(&self) -> bool {
+        let bytes = self.write_bytes + self.events.len();
+        // Only a small transaction may use the reserve of a full disk, and only for one step.
         self.staged != Staged::default()
-            || self.write_bytes + self.events.len() > self.options.step_bytes
+            || bytes > self.options.small_bytes
+            || bytes > self.options.step_bytes && self.db.check_room().is_err()
     }
 
     /// Unless they `are_all`, it keeps the writes that do not fill a chunk.

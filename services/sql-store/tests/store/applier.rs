@@ -32,7 +32,12 @@ impl Cluster {
         let (shards, network) = (Arc::new(Sharded::new(Memory::new(world()))), Network::default());
         let processes = [(); 3].map(|()| Process::new(world()));
         let metrics: [Registry; 3] = Default::default();
-        let options = Options { tail_bytes: TAIL_BYTES, step_bytes: 4_000, ..Options::default() };
+        let options = Options {
+            tail_bytes: TAIL_BYTES,
+            small_bytes: 4_000,
+            step_bytes: 4_000,
+            ..Options::default()
+        };
         let stores = [0, 1, 2].map(|node| {
             let db = Database::new(Arc::new(processes[node].clone()), shards.clone());
             let joined = Node { id: node as u64 + 1, alive: true, ..Node::default() };

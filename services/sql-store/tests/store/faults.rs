@@ -39,6 +39,7 @@ impl Run {
             client_timeout: Duration::from_secs(1),
             call_timeout: Duration::from_secs(2),
             resolve_timeout: Duration::from_secs([1, 3, 120][world.random() as usize % 3]),
+            small_bytes: 300,
             step_bytes: 300,
             step_rows: 1 + world.random() as usize % 8,
             timestamps_ahead: [0, 1, 256][world.random() as usize % 3],

@@ -17,7 +17,7 @@ const ROWS: usize = 400;
 const ELECTIONS: Bucket = Bucket::system("_elections");
 
 fn options() -> Options {
-    Options { step_bytes: 1_000, step_rows: 8, ..Options::default() }
+    Options { small_bytes: 1_000, step_bytes: 1_000, step_rows: 8, ..Options::default() }
 }
 
 /// Each request takes a few milliseconds.
@@ -321,7 +321,8 @@ fn deep_a_new_manager_first_finishes_a_commit_whose_locks_are_not_stored() {
 #[test]
 fn an_old_snapshot_reads_each_block_of_replaced_rows_once() {
     run(async {
-        let (options, registry) = (Options { step_bytes: 8_000, ..options() }, Default::default());
+        let (options, registry) =
+            (Options { small_bytes: 8_000, step_bytes: 8_000, ..options() }, Default::default());
         let store = Store::new(database(), None, Options { step_rows: 100, ..options }, &registry);
         start_applier(&store).await;
         write(&store.session(), "t", ROWS, "old").await;

@@ -59,9 +59,14 @@ fn cached_ranges_agree_with_a_map_at_every_snapshot() {
     let sizes = [(64 << 20, 64 << 20), (100 << 10, 64 << 20), (64 << 20, 20_000)];
     for (seed, (range_cache_bytes, tail_bytes)) in (0..).zip(sizes) {
         run_seed(seed, async move {
-            let step_bytes = 150_000;
-            let options =
-                Options { range_cache_bytes, tail_bytes, step_bytes, ..Options::default() };
+            let (small_bytes, step_bytes) = (150_000, 150_000);
+            let options = Options {
+                range_cache_bytes,
+                tail_bytes,
+                small_bytes,
+                step_bytes,
+                ..Options::default()
+            };
             let (_network, stores) = cluster(options).await;
             let draw = |below: u64| stores[0].database().random() % below;
             let (mut model, mut readers) = (Model::new(), Vec::new());

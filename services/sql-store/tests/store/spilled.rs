@@ -16,7 +16,14 @@ const KEYS: usize = 600;
 
 fn options() -> Options {
     let spill_directory = Some(std::env::temp_dir());
-    Options { spill_directory, buffer_bytes: 20_000, key_lock_bytes: 100, ..Options::default() }
+    let (small_bytes, buffer_bytes) = (512 << 10, 20_000);
+    Options {
+        spill_directory,
+        small_bytes,
+        buffer_bytes,
+        key_lock_bytes: 100,
+        ..Options::default()
+    }
 }
 
 fn key(number: usize) -> Bytes {

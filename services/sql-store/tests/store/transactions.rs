@@ -389,7 +389,8 @@ fn a_commit_whose_messages_are_lost_reports_what_happened() {
 #[test]
 fn every_instant_of_a_large_commit_restores_to_whole_transactions() {
     run(async {
-        let options = Options { step_bytes: 1_500, step_rows: 2, ..Options::default() };
+        let options =
+            Options { small_bytes: 1_500, step_bytes: 1_500, step_rows: 2, ..Options::default() };
         let open = |db| Store::new(db, None, options.clone(), &Default::default());
         let store = open(database());
         let write = |value: &str| {

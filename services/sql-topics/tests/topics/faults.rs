@@ -62,6 +62,7 @@ pub fn start(db: &Database, network: &Network, node: u64, metrics: &Registry) ->
         client_timeout: Duration::from_secs(1),
         call_timeout: Duration::from_secs(2),
         resolve_timeout: Duration::from_secs(3),
+        small_bytes: 800,
         step_bytes: 800,
         timestamps_ahead: 4,
         ..Options::default()

@@ -12,7 +12,7 @@ async fn a_prepared_branch_keeps_its_writes_and_locks_when_its_node_dies() {
     // The first node that is used keeps the locks.
     let mut first = session(&engine(&cluster, 1)).await;
     let mut second = session(&engine(&cluster, 2)).await;
-    let branches = "XA START 'large'; UPDATE t SET a = REPEAT('x', 900000) WHERE id = 1;
+    let branches = "XA START 'large'; UPDATE t SET a = REPEAT('x', 2700000) WHERE id = 1;
         INSERT INTO t (a) VALUES ('new'); XA END 'large'; XA PREPARE 'large';
         XA START 'reader'; SELECT * FROM t WHERE id = 2 FOR SHARE; DELETE FROM t WHERE id = 3;
         XA END 'reader'; XA PREPARE 'reader'; XA START 'open'; INSERT INTO t VALUES (-1, '')";
@@ -32,7 +32,7 @@ async fn a_prepared_branch_keeps_its_writes_and_locks_when_its_node_dies() {
     let finish = "INSERT INTO t (a) VALUES (''); XA COMMIT 'large'; XA ROLLBACK 'reader'";
     run(&mut second, finish).await.unwrap();
     let found = run(&mut second, &format!("{rows} FOR UPDATE NOWAIT")).await.unwrap();
-    assert_eq!(found, "1 900000\n2 3\n3 3\n4 3\n5 0");
+    assert_eq!(found, "1 2700000\n2 3\n3 3\n4 3\n5 0");
     assert_eq!(run(&mut second, "TRUNCATE t; XA RECOVER").await.unwrap(), "");
 }
 
