@@ -40,3 +40,6 @@ INSERT INTO g (wkt) VALUES ('POLYGON((0 0,10 0,10 10,0 10,0 0))'), ('POLYGON((0 
 SELECT a.id, GROUP_CONCAT(IFNULL(ST_Contains(ST_GeomFromText(a.wkt), ST_GeomFromText(b.wkt)), '-') ORDER BY b.id SEPARATOR '') plane, GROUP_CONCAT(IFNULL(ST_Within(ST_GeomFromText(b.wkt, 4326), ST_GeomFromText(a.wkt, 4326)), '-') ORDER BY b.id SEPARATOR '') globe FROM g a, g b WHERE a.id <= 8 GROUP BY a.id ORDER BY a.id;
 SELECT ST_Contains(ST_GeomFromText('POLYGON((-5 175,-5 -175,5 -175,5 175,-5 175))', 4326), ST_GeomFromText('POINT(0 179)', 4326)) across;
 SELECT ST_Contains(1, 2);
+INSERT INTO g (wkt) VALUES ('LINESTRING(-1 5,11 6)'), ('POLYGON((-2 4,12 4,12 5,-2 5,-2 4))'), ('MULTIPOINT(-60 170,1 2)'), ('LINESTRING(20 100,30 -100)'), ('GEOMETRYCOLLECTION(POLYGON((1 1,8 1,8 8,1 8,1 1)),POLYGON((2 2,9 2,9 9,2 9,2 2)))');
+SELECT a.wkt, GROUP_CONCAT(IFNULL(ST_Intersects(ST_GeomFromText(a.wkt), ST_GeomFromText(b.wkt)), '-') ORDER BY b.id SEPARATOR '') plane, GROUP_CONCAT(IFNULL(ST_Disjoint(ST_GeomFromText(a.wkt, 4326), ST_GeomFromText(b.wkt, 4326)), '-') ORDER BY b.id SEPARATOR '') globe FROM g a, g b GROUP BY a.id ORDER BY a.id;
+SELECT ST_Intersects(POINT(1, 1), ST_SRID(POINT(1, 1), 4326));

@@ -56,7 +56,7 @@ impl sql_query::Session for Session {
             // A user must not learn which tables exist from the kind of error.
             self.access.require(&access::SELECT, name)?;
         }
-        let mut relation = self.catalog.object(name)?.relation();
+        let mut relation = system_tables::object(&self.catalog, name)?.relation();
         // Whoever can give a table such a name could also change its columns.
         if let Relation::Table(table) = &mut relation
             && self.variables.keeps_generated

@@ -124,7 +124,8 @@ impl sql_query::Session for Planner<'_> {
             return system_tables::table(&name.name).map(|it| Some(Relation::Virtual(it)));
         }
         let monitoring = system_tables::monitoring_table(self.catalog, name).map(Relation::Virtual);
-        Ok(monitoring.or_else(|| self.catalog.objects.get(name).map(Object::relation)))
+        Ok(monitoring
+            .or_else(|| system_tables::object(self.catalog, name).ok().map(Object::relation)))
     }
 
     fn children(&mut self, _: &TableName) -> Vec<Arc<Table>> {

@@ -32,6 +32,7 @@ mod spatial_relations;
 mod strings;
 #[cfg(test)]
 mod tests;
+mod units;
 
 pub(crate) use arithmetic::{bit_pattern, combine_bytes};
 pub(crate) use call::{json_name, json_value};
@@ -322,14 +323,15 @@ static DEFINITIONS: LazyLock<BTreeMap<&str, &Definition>> = LazyLock::new(|| {
         spatial::FUNCTIONS,
         spatial_relations::FUNCTIONS,
         strings::FUNCTIONS,
+        units::FUNCTIONS,
     ];
     let all = tables.into_iter().flatten();
     all.flat_map(|function| function.names.split(',').map(move |name| (name, function))).collect()
 });
 
 /// MySQL's functions that are missing here, besides most spatial ones.
-const MISSING: &str = "benchmark compress extractvalue format_bytes \
-    format_pico_time json_schema_valid json_schema_validation_report json_storage_free \
+const MISSING: &str = "benchmark compress extractvalue \
+    json_schema_valid json_schema_validation_report json_storage_free \
     json_storage_size load_file name_const icu_version \
     statement_digest statement_digest_text uncompress uncompressed_length updatexml \
     validate_password_strength";

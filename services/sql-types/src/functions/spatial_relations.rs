@@ -1,4 +1,4 @@
-//! The distance between points on a sphere, and whether one geometry lies in another.
+//! The distance between points on a sphere, and whether one geometry lies in another or meets it.
 
 use super::call::{Call, nullable_double};
 use super::spatial::run;
@@ -22,6 +22,12 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         (2, 2),
         |_| Ok(Type::boolean().with_nullable(true)),
         |c| run(c, contains),
+    ),
+    define(
+        "st_intersects,st_disjoint",
+        (2, 2),
+        |_| Ok(Type::boolean().with_nullable(true)),
+        |c| run(c, intersects),
     ),
 ];
 
@@ -125,9 +131,48 @@ fn contains(c: &Call) -> Read<Value> {
     }))
 }
 
-/// Projects two shapes from the earth's center onto the plane that touches it in the middle of the
-/// first, where their edges become straight. Returns false if the second leaves that hemisphere.
+fn intersects(c: &Call) -> Read<Value> {
+    let ([(mut one, _), (mut other, _)], srid) = operands(c)?;
+    if one.vertices().next().is_none() || other.vertices().next().is_none() {
+        return Ok(Value::Null);
+    }
+    let meets = if srid == WGS_84 { meet_on_earth(&one, &other)? } else { one.intersects(&other)? };
+    Ok(Value::from(meets == (c.site.name == "st_intersects")))
+}
+
+/// Compares two shapes in the hemisphere of either. The other's parts must lie in it or outside it.
+fn meet_on_earth(one: &Shape, other: &Shape) -> Read<bool> {
+    for (mut center, mut rest) in
+        [(one, other), (other, one)].map(|it| (it.0.clone(), it.1.clone()))
+    {
+        let (project, mut is_cut) = (projection(&mut center), false);
+        let mut is_visible = |part: &mut dyn Iterator<Item = &mut Point>| {
+            let seen = Vec::from_iter(part.map(&project));
+            is_cut |= seen.contains(&true) && seen.contains(&false);
+            seen.contains(&true)
+        };
+        rest.points.retain_mut(&project);
+        rest.lines.retain_mut(|line| is_visible(&mut line.iter_mut()));
+        rest.polygons.retain_mut(|rings| is_visible(&mut rings.iter_mut().flatten()));
+        if !is_cut && center.vertices().all(&project) {
+            return Ok(center.intersects(&rest)?);
+        }
+    }
+    Err(Error::unsupported("shapes that reach beyond each other's hemisphere").into())
+}
+
+/// Projects two shapes for the first. Returns false if the second leaves that one's hemisphere.
 fn flatten(outer: &mut Shape, inner: &mut Shape) -> Read<bool> {
+    let project = projection(outer);
+    if !outer.vertices().all(&project) {
+        return Err(Error::unsupported("polygons that reach beyond one hemisphere").into());
+    }
+    Ok(inner.vertices().all(project))
+}
+
+/// Moves a point from the earth's center onto the plane that touches the earth in the middle of a
+/// shape, where edges become straight. It returns false for a point of the other hemisphere.
+fn projection(outer: &mut Shape) -> impl Fn(&mut Point) -> bool + use<> {
     let direction = |point: Point| {
         let [longitude, latitude] = point.map(f64::to_radians);
         let height = (1.0 - FLATTENING).powi(2) * latitude.sin();
@@ -141,16 +186,12 @@ fn flatten(outer: &mut Shape, inner: &mut Shape) -> Read<bool> {
     });
     let ((east_sin, east_cos), (north_sin, north_cos)) =
         (y.atan2(x).sin_cos(), z.atan2(x.hypot(y)).sin_cos());
-    let project = |point: &mut Point| {
+    move |point: &mut Point| {
         let [x, y, z] = direction(*point);
         let (ahead, east) = (x * east_cos + y * east_sin, y * east_cos - x * east_sin);
         let (depth, north) = (ahead * north_cos + z * north_sin, z * north_cos - ahead * north_sin);
         // The rounding errors are those of numbers near 1, and so must the tolerance be.
         *point = [1.0 + east / depth, 1.0 + north / depth];
         depth > 0.0
-    };
-    if !outer.vertices().all(project) {
-        return Err(Error::unsupported("polygons that reach beyond one hemisphere").into());
     }
-    Ok(inner.vertices().all(project))
 }

@@ -1,6 +1,6 @@
-//! Decides whether one shape in the plane contains another.
+//! Decides whether one shape in the plane contains or meets another.
 //!
-//! It does if no point of the other lies outside it, and at least one lies in its interior. The
+//! It contains it if no point of the other lies outside it, and one lies in its interior. The
 //! other's edges are cut wherever they meet its own, so that each piece lies on one side. The cost
 //! is the product of the numbers of vertices, and that again for each cut.
 
@@ -14,7 +14,7 @@ const EDGE_WORK: usize = 10;
 const TOLERANCE: f64 = 1e-14;
 
 /// The parts of a geometry.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Shape {
     pub points: Vec<Point>,
     pub lines: Vec<Vec<Point>>,
@@ -83,23 +83,48 @@ impl Shape {
             && all(&other.polygons, is_filled)?)
     }
 
+    /// Whether the shapes have a point in common: a vertex of one lies on or in the other, or two
+    /// edges cross.
+    pub fn intersects(&self, other: &Shape) -> Result<bool> {
+        for (one, other) in [(self, other), (other, self)] {
+            let paths = one.lines.iter().chain(one.polygons.iter().flatten());
+            if !all(one.points.iter().chain(paths.flatten()), |it| Ok(!other.covers(*it)?))? {
+                return Ok(true);
+            }
+        }
+        let straddles =
+            |[a, b]: [Point; 2], [c, d]: [Point; 2]| turn(a, b, c) * turn(a, b, d) < 0.0;
+        let is_apart = |own: &[Point; 2]| {
+            all(other.segments(), |edge| {
+                spend(EDGE_WORK)?;
+                Ok(!(straddles(*own, *edge) && straddles(*edge, *own)))
+            })
+        };
+        Ok(!all(self.segments(), is_apart)?)
+    }
+
+    /// Whether a point lies on any part. The polygons of a collection may overlap.
+    fn covers(&self, point: Point) -> Result<bool> {
+        let lines = self.lines.iter().flat_map(|line| line.array_windows()).copied();
+        let is_off = |edge| spend(EDGE_WORK).map(|()| !is_on(edge, point));
+        let is_outside = |rings: &Vec<Vec<Point>>| {
+            Ok(side(rings.iter().flat_map(|ring| ring.array_windows()), point)? == Side::Outside)
+        };
+        Ok(!(all(self.points.iter().map(|it| [*it; 2]).chain(lines), is_off)?
+            && all(&self.polygons, is_outside)?))
+    }
+
+    /// The edges of its lines and of its polygons.
+    fn segments(&self) -> impl Iterator<Item = &[Point; 2]> {
+        self.lines.iter().flat_map(|line| line.array_windows()).chain(self.edges())
+    }
+
     fn edges(&self) -> impl Iterator<Item = &[Point; 2]> {
         self.polygons.iter().flatten().flat_map(|ring| ring.array_windows())
     }
 
-    /// Counts the edges that a ray from the point crosses.
-    fn side(&self, point @ [x, y]: Point) -> Result<Side> {
-        let mut is_inside = false;
-        for &[a, b] in self.edges() {
-            spend(EDGE_WORK)?;
-            let nearest = along([a, b], share([a, b], point).clamp(0.0, 1.0));
-            let scale = a.iter().chain(&b).fold(0.0, |most, it| it.abs().max(most));
-            if (nearest[0] - x).abs().max((nearest[1] - y).abs()) <= TOLERANCE * scale {
-                return Ok(Side::Boundary);
-            }
-            is_inside ^= crossing([a, b], y).is_some_and(|at| at > x);
-        }
-        Ok(if is_inside { Side::Inside } else { Side::Outside })
+    fn side(&self, point: Point) -> Result<Side> {
+        side(self.edges(), point)
     }
 
     /// The middles of the pieces into which this shape's edges cut another edge.
@@ -117,6 +142,25 @@ impl Shape {
         cuts.sort_by(f64::total_cmp);
         Ok(cuts.array_windows().map(|[from, to]| along(*edge, from.midpoint(*to))).collect())
     }
+}
+
+/// Counts the edges that a ray from the point crosses.
+fn side<'a>(edges: impl Iterator<Item = &'a [Point; 2]>, point @ [x, y]: Point) -> Result<Side> {
+    let mut is_inside = false;
+    for &edge in edges {
+        spend(EDGE_WORK)?;
+        if is_on(edge, point) {
+            return Ok(Side::Boundary);
+        }
+        is_inside ^= crossing(edge, y).is_some_and(|at| at > x);
+    }
+    Ok(if is_inside { Side::Inside } else { Side::Outside })
+}
+
+fn is_on(edge @ [a, b]: [Point; 2], point @ [x, y]: Point) -> bool {
+    let nearest = along(edge, share(edge, point).clamp(0.0, 1.0));
+    let scale = a.iter().chain(&b).fold(0.0, |most, it| it.abs().max(most));
+    (nearest[0] - x).abs().max((nearest[1] - y).abs()) <= TOLERANCE * scale
 }
 
 fn all<T>(

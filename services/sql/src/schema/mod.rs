@@ -16,6 +16,7 @@ pub mod partition_text;
 pub mod partitions;
 pub mod programs;
 pub mod spatial;
+mod sys_views;
 pub mod system_tables;
 
 use crate::catalog::StoredTable;

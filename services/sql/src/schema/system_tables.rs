@@ -1,15 +1,15 @@
 //! Defines the tables of `information_schema`, `performance_schema`, `sys` and `mysql`.
 
+use super::sys_views::{SYS, VIEWS};
 use super::{columns, draft};
 use crate::access::INFORMATION_SCHEMA;
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Object};
 use sql_query::schema::{Table, TableName};
 use sql_topics::tables::{GROUPS, TOPICS};
 use sql_types::{Collation, Context, Error, Kind, Result, Type};
 use std::sync::{Arc, LazyLock};
 
 pub const PERFORMANCE_SCHEMA: &str = "performance_schema";
-pub const SYS: &str = "sys";
 pub const MYSQL: &str = "mysql";
 
 static MONITORING_TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
@@ -38,12 +38,22 @@ pub fn monitoring_table(catalog: &Catalog, name: &TableName) -> Option<Arc<Table
     found.filter(|_| !catalog.objects.contains_key(name)).cloned()
 }
 
-/// The names of those tables in one database.
+/// An object of the catalog or a view of `sys`, or the error that MySQL gives for a missing one.
+pub fn object<'a>(catalog: &'a Catalog, name: &TableName) -> Result<&'a Object> {
+    match catalog.object(name) {
+        Err(_) if [PERFORMANCE_SCHEMA, SYS, MYSQL].contains(&&*name.database) => {
+            VIEWS.get(name).ok_or_else(|| Error::no_such_table(&name.database, &name.name))
+        }
+        found => found,
+    }
+}
+
+/// The names of those tables and views in one database.
 pub fn monitoring_names(
     catalog: &Catalog,
     database: &str,
 ) -> impl Iterator<Item = &'static TableName> {
-    let names = MONITORING_TABLES.iter().map(|table| &table.name);
+    let names = MONITORING_TABLES.iter().map(|table| &table.name).chain(VIEWS.keys());
     names.filter(move |name| name.database == database && !catalog.objects.contains_key(name))
 }
 

@@ -199,7 +199,7 @@ async fn object(session: &Session, name: &Name) -> Result<Object> {
     let table = match system_tables::monitoring_table(&session.catalog, &name) {
         Some(table) => table,
         None if name.database == INFORMATION_SCHEMA => system_tables::table(&name.name)?,
-        None => return session.catalog.object(&name).cloned(),
+        None => return system_tables::object(&session.catalog, &name).cloned(),
     };
     let empty = draft::empty(name, Collation::DEFAULT, false, &Context::default());
     Ok(Object::Table(Arc::new(StoredTable { table, ..empty })))
