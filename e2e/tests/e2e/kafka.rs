@@ -44,6 +44,19 @@ fn two_nodes_do_not_acknowledge_a_record_that_must_be_on_two_replicas() {
 }
 
 #[test]
+fn a_topic_compresses_its_batches_and_has_no_tiered_storage() {
+    succeed(Brokers::start(1).python("settings.py").arg("quick"));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_produce_request_waits_as_long_as_its_timeout() {
+    let brokers = Brokers::start(3);
+    let pids = Vec::from_iter(brokers.servers.ids().iter().map(u32::to_string));
+    succeed(brokers.python("settings.py").arg("slow").env("UNDERPIN_PIDS", pids.join(",")));
+}
+
+#[test]
 fn a_topic_keeps_its_quota() {
     let brokers = Brokers::start(1);
     let rules = ["ACL", "SETUSER", "tenant", "on", ">secret", "%S~topics:*:topic-*"];

@@ -1,5 +1,6 @@
 //! A topic's configuration, under Kafka's keys.
 
+use crate::records::Compression;
 use crate::{Error, Result};
 use std::collections::BTreeMap;
 
@@ -52,7 +53,10 @@ use ConfigKind::{Choice, List, Number, Ratio, Text};
 
 const BOOLEAN: ConfigKind = Choice(&["true", "false"]);
 const FOREVER: &str = "9223372036854775807";
+/// After the first, these are in the order of [`Compression::ALL`].
 const CODECS: &[&str] = &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+const CODEC: &str = "compression.type";
+const REMOTE_STORAGE: &str = "remote.storage.enable";
 const QUOTA: &str = "quota.bytes";
 const BATCH_BYTES: &str = "max.message.bytes";
 /// The topic from which this one was imported.
@@ -140,6 +144,8 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
         "false",
         "Whether values need a schema of TOPIC-value.",
     ),
+    key(CODEC, Choice(CODECS), "producer", "The codec of stored batches, or the producer's own."),
+    key(REMOTE_STORAGE, BOOLEAN, "false", "It must be false, since there is no tiered storage."),
     key(IMPORT_SOURCE, Text, "", "The origin of an import. Producers are refused until that ends."),
     key(IMPORT_ENDED, Number(-1), "-1", "The sum of the end offsets when the import ended."),
     key(IMPORT_CAUGHT_UP, Number(0), "0", "When the import last had all records of its source."),
@@ -152,7 +158,6 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     ignored("compression.gzip.level", Number(-1), "-1"),
     ignored("compression.lz4.level", Number(1), "9"),
     ignored("compression.zstd.level", Number(-131_072), "3"),
-    ignored("compression.type", Choice(CODECS), "producer"),
     ignored("file.delete.delay.ms", Number(0), "60000"),
     ignored("flush.messages", Number(1), "1"),
     ignored("flush.ms", Number(0), "0"),
@@ -166,7 +171,6 @@ pub const CONFIG_KEYS: &[ConfigKey] = &[
     ignored("preallocate", BOOLEAN, "false"),
     ignored("remote.log.copy.disable", BOOLEAN, "false"),
     ignored("remote.log.delete.on.disable", BOOLEAN, "false"),
-    ignored("remote.storage.enable", BOOLEAN, "false"),
     ignored("segment.index.bytes", Number(4), "10485760"),
     ignored("segment.jitter.ms", Number(0), "0"),
     ignored("unclean.leader.election.enable", BOOLEAN, "false"),
@@ -266,6 +270,9 @@ impl Config {
         if self.replicas_min() > MAJORITY {
             self.0.insert(MIN_INSYNC.into(), MAJORITY.to_string());
         }
+        if self.explicit(REMOTE_STORAGE) == Some("true") {
+            self.0.remove(REMOTE_STORAGE);
+        }
     }
 
     /// Whether only the last record of each key is kept.
@@ -281,6 +288,12 @@ impl Config {
     /// Whether records get the cluster's time instead of the producer's.
     pub fn uses_append_time(&self) -> bool {
         self.get("message.timestamp.type") == "LogAppendTime"
+    }
+
+    /// The codec of `compression.type`, unless batches keep that of their producer.
+    pub fn compression(&self) -> Option<Compression> {
+        let name = self.explicit(CODEC)?;
+        Some(Compression::ALL[CODECS[1..].iter().position(|codec| *codec == name)?])
     }
 
     /// The largest batch.
@@ -305,6 +318,10 @@ impl ConfigKey {
                 let number = value.trim().parse().ok().filter(|it| (1..=MAJORITY).contains(it));
                 let why = format!("a batch waits for {MAJORITY} of {REPLICAS} replicas");
                 (number.map(|number| number.to_string()), format!("1 or 2, because {why}"))
+            }
+            Choice(_) if self.name == REMOTE_STORAGE => {
+                let why = "tiered storage is disabled in the broker";
+                (word(&["false"], value).map(Into::into), format!("false, because {why}"))
             }
             Number(i64::MIN) => {
                 (value.trim().parse().ok().map(|it: i64| it.to_string()), "a whole number".into())

@@ -9,6 +9,7 @@ use handle::db::log::{
     self, Aborted, Appended, Bounds, Content, Log, LogError, LogId, Read, Rejection,
 };
 use std::sync::Arc;
+use std::time::Duration;
 
 /// One partition of a topic. It is cheap to clone.
 #[derive(Clone, Debug)]
@@ -34,6 +35,12 @@ impl Partition {
     pub(crate) fn new(topics: &Topics, topic: &Arc<Topic>, index: u32) -> Result<Partition> {
         let log = topics.database().log(topic.log(index)?);
         Ok(Partition { topics: topics.clone(), topic: topic.clone(), index, log })
+    }
+
+    /// The same partition with another timeout for each request to its log.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Partition {
+        Partition { log: self.topics.database().with_timeout(timeout).log(self.id()), ..self }
     }
 
     /// Its topic.
@@ -66,6 +73,7 @@ impl Partition {
     pub fn append(&self, batch: Batch, transaction: Option<u64>) -> Pending<'_, Result<Appended>> {
         Box::pin(async move {
             let latest_ms = self.admit(&batch).await?;
+            let batch = self.compressed(&batch)?;
             if self.topic.config.quota_bytes().is_some() {
                 let only_deletes = self.topic.config.is_compacted()
                     && batch.records(0)?.all(|record| record.is_ok_and(|it| it.value.is_none()));
@@ -112,11 +120,21 @@ impl Partition {
         mut batch: Batch,
         producer: Option<log::Producer>,
     ) -> Result<log::Append> {
+        // It has been admitted, so it stays as it is if the topic's codec would make it too large.
+        batch = self.compressed(&batch).unwrap_or(batch);
         if self.topic.config.uses_append_time() {
             batch = batch.with_timestamp(self.topics.now_ms().await? as i64, true);
         }
         let (count, time) = (batch.record_count(), Some(batch.max_timestamp_ms()));
         Ok(log::Append { body: batch.bytes().clone(), count, time, producer })
+    }
+
+    /// A batch in the topic's codec. As in Kafka, the limit on its size holds for that too.
+    fn compressed(&self, batch: &Batch) -> Result<Batch> {
+        let Some(codec) = self.topic.config.compression() else { return Ok(batch.clone()) };
+        let batch = batch.compressed(codec)?;
+        let (size, limit) = (batch.bytes().len(), self.topic.config.batch_bytes_max());
+        if size > limit { Err(Error::TooLarge(size, limit)) } else { Ok(batch) }
     }
 
     pub(crate) async fn send(&self, append: &log::Append) -> Result<Appended> {

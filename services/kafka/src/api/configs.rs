@@ -276,5 +276,21 @@ async fn broker_configs(call: &Call, id: &str) -> Vec<DescribedConfig> {
         kind: STRING,
         ..default()
     };
-    ids.map(|key| (key, id.to_owned())).chain(configs).map(describe).collect()
+    let listeners = advertised_listeners(call, id).await.map(|it| ("advertised.listeners", it));
+    listeners
+        .into_iter()
+        .chain(ids.map(|key| (key, id.to_owned())))
+        .chain(configs)
+        .map(describe)
+        .collect()
+}
+
+/// The addresses that Metadata gives for a broker, without and with TLS.
+async fn advertised_listeners(call: &Call, id: &str) -> Option<String> {
+    let nodes = call.broker.context.nodes().await;
+    let node = nodes.iter().find(|node| id.parse() == Ok(node.id))?;
+    let both = [("PLAINTEXT", &node.listeners), ("SSL", &node.tls_listeners)].into_iter();
+    let urls =
+        both.filter_map(|(name, of)| Some(format!("{name}://{}", of.get(crate::LISTENER.name)?)));
+    Some(Vec::from_iter(urls).join(","))
 }

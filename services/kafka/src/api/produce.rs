@@ -10,6 +10,7 @@ use futures_util::FutureExt;
 use handle::db::log::{LogId, Rejection};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{OnceCell, oneshot};
 use topics::held::Held;
 use topics::records::{Batch, BatchError};
@@ -144,7 +145,7 @@ impl Producing<'_> {
         if !(-1..=1).contains(&self.request.acks) {
             return Err(Refusal::from(Code::INVALID_REQUIRED_ACKS).into());
         }
-        let partition = self.call.partition(topic, asked.index).await?;
+        let partition = self.call.partition(topic, asked.index).await?.with_timeout(self.timeout());
         // The second of two nodes is an asynchronous replica. As in Kafka, a partition with a single
         // replica needs no other.
         if self.request.acks == -1
@@ -201,6 +202,13 @@ impl Producing<'_> {
             start_offset: appended.start as i64,
             ..default()
         })
+    }
+
+    /// How long an append may take. Kafka limits only the wait for replicas, and ignores the timeout
+    /// with other `acks`. Here it also covers the leader's own sync, so it has a floor.
+    fn timeout(&self) -> Duration {
+        let floor_ms = if self.request.acks == -1 { 1_000 } else { 10_000 };
+        Duration::from_millis(self.request.timeout_ms.max(floor_ms) as u64)
     }
 
     /// The number of the batch's transaction. That must be open and include the partition, since no

@@ -5,6 +5,7 @@
 
 use super::{BatchError, Compression, Record};
 use bytes::{BufMut, Bytes};
+use kit::resources::compute;
 
 // Where the fields of the header begin.
 const LENGTH: usize = 8;
@@ -154,6 +155,23 @@ impl Batch {
         set(&mut bytes, MAX_TIMESTAMP, &timestamp_ms.to_be_bytes());
         set(&mut bytes, ATTRIBUTES, &attributes.to_be_bytes());
         Batch::seal(bytes)
+    }
+
+    /// The same batch with its records in another codec.
+    pub fn compressed(&self, compression: Compression) -> Result<Batch, BatchError> {
+        if compression == self.compression() {
+            return Ok(self.clone());
+        }
+        let plain = self.compression().decompress(self.0.slice(RECORDS..))?;
+        let work = compression.work_per_byte() * plain.len();
+        let mut bytes = self.0[..RECORDS].to_vec();
+        set(
+            &mut bytes,
+            ATTRIBUTES,
+            &(self.attributes() & !CODEC | compression as u16).to_be_bytes(),
+        );
+        bytes.extend(compute::run_regardless(work, || compression.compress(plain.to_vec())));
+        Ok(Batch::seal(bytes))
     }
 
     /// The same batch with only the records that `keep` accepts, which keep their offsets. It is

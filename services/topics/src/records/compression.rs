@@ -36,6 +36,11 @@ impl Compression {
     /// All of them, in the order of their numbers.
     pub const ALL: [Compression; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
+    /// An estimate of the nanoseconds that compressing a byte takes.
+    pub(super) fn work_per_byte(self) -> usize {
+        if self == Compression::Gzip { 40 } else { 4 }
+    }
+
     pub(super) fn compress(self, plain: Vec<u8>) -> Vec<u8> {
         self.try_compress(plain).expect("compressing into memory does not fail")
     }

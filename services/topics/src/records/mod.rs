@@ -1,7 +1,8 @@
 //! Records, and the batches in which they are stored.
 //!
-//! A partition stores batches in Kafka's format 2, exactly as its producers sent them. Other
-//! protocols build the same batches, so that every client can read every topic.
+//! A partition stores batches in Kafka's format 2, as its producers sent them unless the topic names
+//! another codec. Other protocols build the same batches, so that every client can read every
+//! topic.
 
 mod batch;
 mod compression;
