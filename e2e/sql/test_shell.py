@@ -99,3 +99,19 @@ def test_printed_values_keep_their_bytes():
     assert shell(select)[1].splitlines()[1] == "0x000109  0xFF  0x30784646  plain  x\ty "
     expected = ["\0\1\t", "0xFF", "0x30784646", "plain", "x\ty "]
     assert json.loads(shell("--json", select)[1])["rows"] == [expected]
+
+
+def test_a_script_sources_files_but_a_dump_does_not(database, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("a table.sql").write_text("CREATE TABLE t (source INT);\n\\. rows.sql\n")
+    Path("rows.sql").write_text("INSERT INTO t (\nsource \n) VALUES (1)")
+    script = b"SOURCE a table.sql\r\nsource rows.sql; SELECT COUNT(*) n FROM t;"
+    code, printed, said = shell("-D", database, given=script)
+    assert code == 0 and printed.endswith("n\n2\n"), said
+    code, _, said = shell("-D", database, given=b"\nsource a table.sql;")
+    assert code == 1 and "1050" in said and "`source a table.sql` at line 2" in said
+    Path("loop.sql").write_text("source loop.sql")
+    assert "source each other" in shell(given=b"source loop.sql")[2]
+    assert "cannot read missing.sql" in shell(given=b"source missing.sql")[2]
+    dump = b"-- MySQL dump 10.13\nsource rows.sql;\n-- Dump completed\n"
+    assert "1064" in shell("-D", database, given=dump)[2]

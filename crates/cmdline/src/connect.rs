@@ -6,6 +6,8 @@ use kit::cli::report::{Exit, Failed, shell_word};
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use kit::cli::units::parse_duration as duration;
+
 /// How to reach the cluster.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
@@ -158,25 +160,4 @@ fn check_host_and_port(text: &str) -> Result<(), String> {
         return Err(wrong());
     }
     port.parse::<u16>().map(drop).map_err(|_| format!("`{port}` is not a port (0 to 65535)"))
-}
-
-/// Reads `250ms`, `10s`, `5m`, `2h`, `7d`.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let unit = unit.trim();
-    let unit_ms = match unit {
-        "ms" => 1,
-        "s" | "sec" => 1_000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err("write a whole number and ms, s, m, h or d: 10s".to_owned()),
-    };
-    let ms = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit_ms));
-    match ms {
-        Some(0) => Err("must be greater than zero".to_owned()),
-        Some(ms) => Ok(Duration::from_millis(ms)),
-        None => Err(format!("`{number}` is not a number of {unit} in range")),
-    }
 }

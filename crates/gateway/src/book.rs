@@ -283,7 +283,8 @@ impl Book {
         state.assign_incarnations(&mut users, incarnations);
         if *state.users != users || self.generation() == 0 {
             state.set_quotas(&users);
-            self.has_quotas.store(users.values().any(|it| it.quota.is_set()), Ordering::Relaxed);
+            let has_quota = |user: &User| user.quota.rules().next().is_some();
+            self.has_quotas.store(users.values().any(has_quota), Ordering::Relaxed);
             self.blank.store(users.is_empty(), Ordering::Release);
             state.users = Arc::new(users);
             self.generation.fetch_add(1, Ordering::Release);

@@ -223,6 +223,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         setup.tls.as_ref().and_then(|tls| tls.listeners.get("sentinel")).copied();
     let surroundings = Arc::new(RedisSurroundings::default());
     let of_gateway = Arc::clone(&surroundings);
+    let declarations = setup.declarations;
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn runtime::Gateway>> {
         // This runs on the node's thread.
         memory::reuse_on_this_thread();
@@ -230,7 +231,10 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         other_ports.insert(0, ("zookeeper", port(1)));
         let metrics = Arc::clone(&facts.metrics);
         let observe = move |group, us| metrics.commands.observe(group, Duration::from_micros(us));
+        let rules =
+            users::rules::NodeRules { services: declarations, metrics: Arc::clone(&facts.metrics) };
         let redis = Resp::new(resp::Options {
+            rule_check: Some(Arc::new(rules)),
             observer: Some(resp::CommandObserver(Arc::new(observe))),
             password: password.clone(),
             policy: policy.clone(),

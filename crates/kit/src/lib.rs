@@ -27,11 +27,13 @@
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
 //! | [`paused`] | the work that a restored cluster leaves alone until it is resumed |
 //! | [`extract`] | how one of its tables, topics or other things is restored alone |
+//! | [`apply`] | its sections in the file of `underpin apply` |
 //! | [`cli`] | commands of the `underpin` binary: errors, exit codes, tables, HTTP requests |
 //! | [`testing`] | nodes in memory, for a service's own tests |
 //!
 //! `docs/writing-a-service.md` walks through a complete example.
 
+pub mod apply;
 mod audit;
 pub mod backup;
 mod caller;

@@ -31,6 +31,8 @@ pub struct Service {
     pub descriptors: &'static [u8],
     /// Its commands of the `underpin` binary.
     pub commands: &'static [cli::Command],
+    /// Its sections in the file of `underpin apply`.
+    pub sections: &'static [&'static dyn crate::apply::Section],
     /// What it adds to backups besides its system buckets.
     pub backup: Option<&'static Backup>,
     /// How a restore treats those of its system buckets whose rows are not all independent data.
@@ -59,6 +61,7 @@ impl Service {
         openapi: "",
         descriptors: &[],
         commands: &[],
+        sections: &[],
         backup: None,
         restore: &[],
         secrets: &[],

@@ -62,6 +62,11 @@ pub trait Users: Send + Sync + 'static {
         false
     }
 
+    /// How long the caller's quota lets one statement run.
+    fn statement_time_max(&self, _caller: &Caller) -> Option<std::time::Duration> {
+        None
+    }
+
     /// Counts a connection of the caller. Services use [`Usage`](crate::quota::Usage) for that.
     fn connect(&self, _caller: &Caller) -> Result<Option<Box<dyn Seat>>, Exceeded> {
         Ok(None)

@@ -4,9 +4,9 @@ use crate::grammar::{grammar, in_order};
 use crate::report::Exit;
 use crate::services::hooks::{WithBackupHooks, all_backup_hooks};
 use crate::{
-    bench, bucket, certificates, completions, config_command, dev, format, health, id, import,
-    init, kv, levels, lock, manual, node_command, rebalance, recover, replicas, report, ring,
-    secrets, server, shard, status, traces, tree, upgrade, users,
+    apply, bench, bucket, certificates, completions, config_command, dev, format, health, id,
+    import, init, kv, levels, lock, manual, node_command, rebalance, recover, replicas, report,
+    ring, secrets, server, shard, status, traces, tree, upgrade, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use sql::saved_binlog;
@@ -32,6 +32,7 @@ enum Noun {
     Server(server::Args),
     #[command(subcommand)]
     Config(config_command::Verb),
+    Apply(apply::Args),
     Status(status::Args),
     Trace(traces::Args),
     Health(health::Args),
@@ -160,6 +161,7 @@ fn run(noun: Noun) -> Done {
         Noun::Format(args) => format::run(&args),
         Noun::Server(args) => server::run(&args),
         Noun::Config(verb) => config_command::run(&verb),
+        Noun::Apply(args) => apply::run(&args),
         Noun::Status(args) => status::run(&args),
         Noun::Trace(args) => traces::run(&args),
         Noun::Health(args) => health::run(&args),

@@ -4,7 +4,7 @@ use clap::Command;
 
 /// Each group's title, and its commands in their order.
 const GROUPS: [(&str, &[&str]); 9] = [
-    ("Start a cluster", &["dev", "init", "format", "server", "config"]),
+    ("Start a cluster", &["dev", "init", "format", "server", "config", "apply"]),
     (
         "Use its data",
         &["sql", "kv", "bucket", "topic", "group", "message", "schema", "fs", "mount"],

@@ -13,6 +13,7 @@
 //! | adding, removing and replacing nodes | `node_command/`, `recover.rs` |
 //! | sending traces to a collector | `traces/export.rs` |
 
+mod apply;
 mod bench;
 mod bucket;
 mod certificates;

@@ -5,6 +5,7 @@
 mod address;
 mod ageing;
 mod agree;
+mod apply;
 mod archives;
 mod audit;
 mod backups;

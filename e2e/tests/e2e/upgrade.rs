@@ -135,6 +135,10 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     await_version(&cluster, 0, "0.3");
     assert!(cluster.tell(0, &["status"]).contains("run: underpin upgrade finalize"));
     assert!(http::get(cluster.http(0), "/v1/status?brief").unwrap().contains("not finalized"));
+    // The previous release would disable a user who has this rule.
+    let quota = ["user", "quota", "default", "--statement-time", "1h"];
+    let refused = run(place::underpin(), cluster.address(0), &quota, "");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("is finalized"), "{refused:?}");
 
     stop(&mut cluster, 2);
     wait::until("node 3 to count as down", wait::READY, || {
@@ -153,6 +157,7 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
         assert!(await_version(&cluster, node, "0.4")["upgrade"].is_null());
     }
     await_directory_format(&cluster, 3);
+    cluster.tell(0, &quota);
 }
 
 #[test]

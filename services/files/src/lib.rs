@@ -17,8 +17,9 @@
 //! | `degraded` | lists the objects that lack redundancy |
 //! | `peers`, `disks` | connect the chunk store to the other nodes and to this node's disks |
 //! | `health` | its probe, and its objections to a stop and to readiness |
-//! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
+//! | `apply`, `backup`, `drain` | its parts of `underpin apply`, `underpin backup` and `underpin node remove` |
 
+mod apply;
 mod backup;
 mod checksum;
 mod degraded;
@@ -72,6 +73,7 @@ pub const SERVICE: Service = Service {
         ],
     }),
     openapi: include_str!("openapi.json"),
+    sections: &[&apply::Buckets],
     backup: Some(&backup::BACKUP),
     restore: RESTORE,
     extract: Some(&backup::EXTRACT),

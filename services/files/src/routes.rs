@@ -38,6 +38,7 @@ pub fn routes(front: Front) -> Router {
         .route("/v1/files/degraded", get(crate::degraded::list))
         .merge(crate::mount_routes::routes())
         .route("/v1/files/quotas/{bucket}", get(show_quota).put(set_quota))
+        .route("/v1/files/keys/{id}/check", post(check_key))
         .route("/v1/files/leases/{bucket}", post(lease))
         .route("/v1/files/holds/{number}", put(hold).delete(hold))
         .route("/v1/files/rows", put(restore_rows))
@@ -169,6 +170,26 @@ async fn describe_quota(front: &Front, name: &str) -> Result<Json<Value>> {
     };
     let usage = namespace.usage(name).await?;
     Ok(Json(json!({"bytes": bytes, "used_bytes": usage.bytes, "counting": usage.is_counting})))
+}
+
+/// Tells an administrator whether the body is the secret of an access key. Only a node can open a
+/// sealed one.
+async fn check_key(
+    State(front): State<Front>,
+    Path(id): Path<String>,
+    request: Request,
+) -> Result<Json<bool>> {
+    let ((head, body), context) = (request.into_parts(), &front.api.context);
+    let caller = context.login_request(&head.headers, &head.extensions).await?;
+    let users = context.users();
+    users.catch_up().await;
+    let may =
+        users.list().iter().any(|it| it.incarnation == caller.incarnation && it.administrator);
+    ensure(may, Code::AccessDenied, "Only an administrator may check an access key.")?;
+    let secret = serde_json::from_slice::<String>(&read_body(body, 1 << 10).await?);
+    let secret =
+        secret.map_err(|_| Error::new(Code::InvalidArgument, "The body must be a JSON string."))?;
+    Ok(Json(users.access_key(&id).await?.is_some_and(|key| key.secret == secret)))
 }
 
 async fn lease(

@@ -59,6 +59,7 @@ pub const SERVICE: Service = Service {
     name: "kafka",
     settings: settings::SETTINGS,
     listeners: &[LISTENER],
+    actions: permissions::ACTIONS,
     start,
     restore: stored::RESTORE,
     producers: Some(transactions::saved::producers),

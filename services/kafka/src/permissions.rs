@@ -96,6 +96,18 @@ pub const RULES: &[Rule] = &[
     own("cluster-idempotent-write", Cluster, &[IdempotentWrite]),
 ];
 
+/// The actions of the rules `%S~kafka:…`, which follow those of the topics.
+pub const ACTIONS: &[Action] = &{
+    const SHARED: usize = 5;
+    let (mut actions, mut at) = ([shared::READ; RULES.len() - SHARED], 0);
+    while at < RULES.len() {
+        assert!(matches!(RULES[at].service.as_bytes(), b"topics") == (at < SHARED));
+        actions[at.saturating_sub(SHARED)] = RULES[at].action;
+        at += 1;
+    }
+    actions
+};
+
 const fn of_topics(action: Action, resource: Resource, operations: &'static [Operation]) -> Rule {
     Rule { service: "topics", action, resource, operations }
 }

@@ -258,6 +258,11 @@ impl Access {
         self.caller.as_ref()
     }
 
+    /// How long the user's quota lets a statement run.
+    pub fn statement_time_max(&self) -> Option<Duration> {
+        self.context.users().statement_time_max(self.caller.as_ref()?)
+    }
+
     /// The context whose lines in the audit log name the login, if this user is a definer.
     pub fn context(&self) -> &Context {
         &self.context

@@ -191,6 +191,7 @@ pub const SERVICE: Service = Service {
     }),
     openapi: include_str!("openapi.json"),
     commands: &[cli::SQL],
+    sections: &[&cli::apply::Databases],
     secrets: ::replication::replica::SECRETS,
     restore: restore::RULES,
     producers: Some(|snapshot| {

@@ -195,10 +195,11 @@ impl Process {
         }
     }
 
-    /// Gives the running statement a time limit.
+    /// Gives the running statement a time limit, unless it has a shorter one.
     pub fn limit(&self, time: Duration) {
         let mut activity = locked(&self.activity);
-        activity.deadline = activity.since.checked_add(time);
+        activity.deadline =
+            activity.deadline.into_iter().chain(activity.since.checked_add(time)).min();
         if let Some((request, deadline)) = activity.request.as_ref().zip(activity.deadline) {
             request.set_deadline(deadline.into_std());
         }

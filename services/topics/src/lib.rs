@@ -92,6 +92,7 @@ pub const SERVICE: Service = Service {
     }),
     openapi: include_str!("http/openapi.json"),
     commands: cli::COMMANDS,
+    sections: &[&cli::apply::Topics],
     backup: Some(&backup::BACKUP),
     restore: restore::RULES,
     extract: Some(&backup::EXTRACT),

@@ -49,7 +49,8 @@ use server::shared::Server;
 use server::{discovery, login, revocation, sentinel_events};
 use wire::visitor::{Introduce, Visitor};
 
-pub use options::{ClusterMode, CommandObserver, Discovery, Options};
+pub use options::{ClusterMode, CommandObserver, Discovery, Options, RuleCheck};
+pub use server::access::check as check_commands_exist;
 pub use surroundings::{Addresses, CachePart, KeyCount, Member, ProcessUsage, Surroundings};
 
 /// Whether a user may run a command in database 0. `None` if there is no such command.

@@ -70,6 +70,8 @@ pub struct Options {
     pub traced_one_in: u64,
     /// Who is told how long commands take. Default: nobody.
     pub observer: Option<CommandObserver>,
+    /// Checks the rules of ACL SETUSER against the node's services and version. Default: nothing.
+    pub rule_check: Option<Arc<dyn RuleCheck>>,
     /// For RANDOMKEY, and ids of traces.
     pub seed: u64,
 }
@@ -105,6 +107,7 @@ impl Default for Options {
             has_io_threads: false,
             traced_one_in: 0,
             observer: None,
+            rule_check: None,
             seed: 0,
         }
     }
@@ -154,4 +157,13 @@ impl std::fmt::Debug for CommandObserver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("CommandObserver")
     }
+}
+
+/// What only the process around a gateway knows about the rules of users.
+pub trait RuleCheck: std::fmt::Debug + Send + Sync {
+    /// Says why the pattern of a `%S~` rule could never allow anything.
+    fn check_service_pattern(&self, pattern: &[u8]) -> Result<(), String>;
+
+    /// The cluster version, as far as the node knows it.
+    fn cluster_version(&self) -> base::ClusterVersion;
 }

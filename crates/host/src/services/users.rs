@@ -241,6 +241,11 @@ impl kit::Users for NodeUsers {
         self.0.access.policy.book.as_ref().is_some_and(|book| book.has_quotas())
     }
 
+    fn statement_time_max(&self, caller: &Caller) -> Option<std::time::Duration> {
+        let user = self.has_quotas().then(|| self.0.accounts.locked().user(&caller.user))??;
+        Some(std::time::Duration::from_millis(user.quota.statement_ms)).filter(|it| !it.is_zero())
+    }
+
     fn connect(&self, caller: &Caller) -> Result<Option<Box<dyn Seat>>, Exceeded> {
         self.0
             .access

@@ -4,6 +4,7 @@ pub(crate) mod access_keys;
 pub(crate) mod audit;
 pub(crate) mod logouts;
 pub(crate) mod permissions;
+pub mod rules;
 pub mod seal;
 pub(crate) mod sessions;
 pub(crate) mod sync;

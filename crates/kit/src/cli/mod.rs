@@ -4,6 +4,7 @@
 //! `--user` and the others) to it, and hands it a [`Remote`] that finds the HTTP port by itself.
 
 pub mod report;
+pub mod spelling;
 pub mod table;
 pub mod units;
 

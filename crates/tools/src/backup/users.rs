@@ -76,7 +76,10 @@ pub fn load(
             continue;
         }
         let head = [&b"ACL"[..], b"SETUSER", name, b"reset"];
+        // This rule also tells the node to take misspelled rules, which earlier releases stored.
         let number = incarnations.as_ref().filter(|_| name != DEFAULT).map(|it| it.rule(name));
+        let number =
+            number.or_else(|| (name == DEFAULT).then(|| Incarnations::default().rule(name)));
         let words = head.iter().chain(rules).map(|word| Bytes::copy_from_slice(word));
         let command = Command::repeatable(words.chain(number.map(Bytes::from)));
         client.call(&command).map_err(Failed::call)?;

@@ -825,7 +825,8 @@ impl Loaded {
     }
 }
 
-fn not_toml(file: &str, source: &str, error: &toml::de::Error) -> Problem {
+/// Explains why a file is not valid TOML.
+pub fn not_toml(file: &str, source: &str, error: &toml::de::Error) -> Problem {
     let span = error.span().unwrap_or(0..0);
     lookalike(file, source, span.start).unwrap_or_else(|| {
         let what = format!("{file} is not valid TOML: {}", error.message());

@@ -27,7 +27,7 @@ mod template;
 mod together;
 mod value;
 
-pub use layers::{Loaded, Sources};
+pub use layers::{Loaded, Sources, not_toml};
 pub use problem::Problem;
 pub use template::template;
 pub use together::conflicts;

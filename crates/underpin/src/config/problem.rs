@@ -1,6 +1,7 @@
 //! What is wrong with a configuration, where, and what was probably meant.
 
 use super::settings::{SETTINGS, sections};
+use kit::cli::spelling::nearest;
 use std::fmt;
 use std::ops::Range;
 
@@ -139,44 +140,4 @@ pub fn suggest_key(section: &str, key: &str) -> String {
     }
     let keys: Vec<_> = here().map(|setting| setting.key).collect();
     format!("[{section}] takes {}", keys.join(", "))
-}
-
-/// The candidate closest to `word`, if one is close enough to be what was meant.
-///
-/// A name that only lacks its unit counts as close: `retention` for `retention_bytes`.
-fn nearest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let allowed = (word.chars().count() / 3).max(1);
-    let shortened =
-        |candidate: &str| candidate.strip_prefix(word).is_some_and(|rest| rest.starts_with('_'));
-    candidates
-        .map(|candidate| match shortened(candidate) {
-            true => (1, candidate),
-            false => (distance(word, candidate), candidate),
-        })
-        .filter(|(distance, _)| *distance <= allowed)
-        .min()
-        .map(|(_, candidate)| candidate)
-}
-
-/// How many letters must be added, dropped, changed or swapped with a neighbour to get from one
-/// word to the other.
-fn distance(from: &str, to: &str) -> usize {
-    let (from, to): (Vec<char>, Vec<char>) = (from.chars().collect(), to.chars().collect());
-    let mut rows = vec![vec![0; to.len() + 1]; from.len() + 1];
-    for i in 0..=from.len() {
-        for j in 0..=to.len() {
-            rows[i][j] = if i == 0 || j == 0 {
-                i + j
-            } else {
-                let change = usize::from(from[i - 1] != to[j - 1]);
-                let mut best =
-                    (rows[i - 1][j] + 1).min(rows[i][j - 1] + 1).min(rows[i - 1][j - 1] + change);
-                if i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1] {
-                    best = best.min(rows[i - 2][j - 2] + 1);
-                }
-                best
-            };
-        }
-    }
-    rows[from.len()][to.len()]
 }

@@ -221,6 +221,16 @@ impl Cluster {
         Err(Failed::new(Exit::Unavailable, what).help("--log debug shows what the nodes wait for"))
     }
 
+    /// Waits for the moment after its first election in which a cluster reaches this release's
+    /// version. Until then it refuses some settings.
+    pub fn await_version(&self) {
+        let started = Instant::now();
+        let is_behind = |it: &Status| it.cluster_version != Some(base::ClusterVersion::LATEST);
+        while self.statuses().iter().any(is_behind) && started.elapsed() < READY_MAX {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
     /// Whether it was made by this start, and still waits for the files of `--init`.
     pub fn is_new(&self) -> bool {
         self.place.is_new()

@@ -67,9 +67,9 @@ pub struct Args {
     /// How many nodes [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: Option<u64>,
-    /// Run this folder's *.sql and *.sh files in the order of their names, before a new cluster is
-    /// ready
-    #[arg(long, value_name = "DIR")]
+    /// Set the cluster up before it is ready: from a file for `underpin apply`, or from a folder's
+    /// *.apply.toml, *.sql and *.sh files in the order of their names
+    #[arg(long, value_name = "PATH")]
     init: Option<PathBuf>,
     /// Create this SQL database, for DATABASE_URL and the files of --init [default: dev, with a
     /// command, --init or --control]
@@ -176,6 +176,9 @@ fn exit_code(args: &Args) -> Result<i32, Failed> {
     cluster.await_ready()?;
     let programs = args.database().map(|it| Programs::new(cluster.environment(it))).transpose()?;
     if let Some((init, programs)) = init.as_ref().zip(programs.as_ref()) {
+        if cluster.is_new() && args.init.is_some() {
+            cluster.await_version();
+        }
         match init.run(cluster.is_new(), programs, &events) {
             Ok(()) => cluster.finish_setup()?,
             Err(Unfinished::Failed(failed)) => return Err(failed),

@@ -1,7 +1,7 @@
 //! `underpin user`: users and their permissions.
 
 mod access_keys;
-mod quota;
+pub mod quota;
 
 use crate::cli::Done;
 use crate::connect::Connect;

@@ -1,11 +1,11 @@
-//! `underpin user quota`: a user's limits on connections, requests and bytes.
+//! `underpin user quota`: a user's limits on connections, requests, bytes and statements.
 
 use super::line;
 use crate::cli::Done;
 use crate::connect::Connect;
 use crate::report::{Failed, put};
 use client::Command;
-use kit::cli::units::parse_size;
+use kit::cli::units::{parse_duration, parse_size};
 
 /// Show or change how much a user may use on each node, over all protocols together
 ///
@@ -23,6 +23,9 @@ pub struct Quota {
     /// Bytes a second, received and sent, such as 10MiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     bytes: Option<u64>,
+    /// How long one SQL statement may run, such as 30s
+    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    statement_time: Option<u64>,
     #[command(flatten)]
     connect: Connect,
 }
@@ -35,6 +38,7 @@ pub fn run(args: &Quota) -> Done {
         ("maxconnections:", "connections", args.connections),
         ("maxrequests:", "requests a second", args.requests),
         ("maxbytes:", "bytes a second", args.bytes),
+        ("maxstatementms:", "milliseconds a statement", args.statement_time),
     ];
     let rules = limits.iter().filter_map(|(rule, _, new)| Some(format!("{rule}{}", (*new)?)));
     let words: Vec<String> =
@@ -53,4 +57,9 @@ pub fn run(args: &Quota) -> Done {
 
 fn size(text: &str) -> Result<u64, &'static str> {
     parse_size(text).ok_or("expected a size such as 65536 or 10MiB")
+}
+
+/// Reads a time, or 0.
+pub fn milliseconds(text: &str) -> Result<u64, String> {
+    if text == "0" { Ok(0) } else { parse_duration(text).map(|time| time.as_millis() as u64) }
 }

@@ -1,5 +1,6 @@
 //! The commands `underpin sql` and `underpin import mysql://…`.
 
+pub mod apply;
 mod dump;
 pub mod extract;
 pub mod import;
@@ -19,6 +20,7 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, BufReader, IsTerminal, Seek, SeekFrom};
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::time::Duration;
 
 /// How long a statement of a script may take without `--timeout`. Giving up early would leave a
@@ -26,6 +28,8 @@ use std::time::Duration;
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A file that has not shown itself as a dump by this statement is not checked before it runs.
 const DUMP_SHOWS_WITHIN: usize = 20;
+/// How many files may `source` each other. One that sources itself would never end.
+const SOURCE_DEPTH_MAX: usize = 16;
 
 /// The command's declaration.
 pub const SQL: Command = Command { grammar: Sql::command, connects: true, run };
@@ -112,7 +116,11 @@ impl Shell<'_> {
     fn converse(&mut self) -> Result<(), Failed> {
         let mut reader = Reader::of_terminal(io::stdin().lock());
         while let Some(statement) = reader.next_statement(self.quoting)? {
-            if let Err(failed) = self.send(statement.text) {
+            let result = match reader.source_command(&statement) {
+                Some(path) => self.source(path, 1),
+                None => self.send(statement.text),
+            };
+            if let Err(failed) = result {
                 report::print(&failed);
             }
         }
@@ -121,20 +129,44 @@ impl Shell<'_> {
 
     /// A script stops at its first error.
     fn run_script(&mut self) -> Result<(), Failed> {
-        check_dump().map_err(|failed| failed.line("note", "no statement was run"))?;
-        let mut reader = Reader::of_script(io::stdin().lock())?;
+        if let Ok(file) = io::stdin().as_fd().try_clone_to_owned().map(File::from) {
+            check_dump(&file).map_err(|failed| failed.line("note", "no statement was run"))?;
+        }
+        let reader = Reader::of_script(io::stdin().lock())?;
         // The answer says how the server reads quotes.
         self.exchange(b"DO 0".into())?;
-        while let Some(Statement { text, line }) = reader.next_statement(self.quoting)? {
-            let answer = self.exchange(text).map_err(|failed| at_line(failed, line, false))?;
-            let is_syntax_error = answer["error"]["code"] == 1064;
-            self.conclude(&answer).map_err(|failed| at_line(failed, line, is_syntax_error))?;
-        }
+        self.run_all(reader, 0)?;
         if self.is_uncommitted {
             let what = "the input ended inside a transaction, which was rolled back";
             return Err(Failed::new(Exit::No, what).help("add COMMIT"));
         }
         Ok(())
+    }
+
+    fn run_all(&mut self, mut reader: Reader, depth: usize) -> Result<(), Failed> {
+        while let Some(statement) = reader.next_statement(self.quoting)? {
+            if let Some(path) = reader.source_command(&statement) {
+                let from = format!("`source {}` at line {}", path.display(), statement.line);
+                self.source(path, depth + 1).map_err(|failed| failed.line("in", from))?;
+                continue;
+            }
+            let Statement { text, line } = statement;
+            let answer = self.exchange(text).map_err(|failed| at_line(failed, line, false))?;
+            let is_syntax_error = answer["error"]["code"] == 1064;
+            self.conclude(&answer).map_err(|failed| at_line(failed, line, is_syntax_error))?;
+        }
+        Ok(())
+    }
+
+    /// Runs the statements of a file, as the `mysql` client's command `source` does.
+    fn source(&mut self, path: &Path, depth: usize) -> Result<(), Failed> {
+        if depth > SOURCE_DEPTH_MAX {
+            let what = format!("more than {SOURCE_DEPTH_MAX} files source each other");
+            return Err(Failed::new(Exit::No, what));
+        }
+        let file = File::open(path).map_err(|error| Failed::file("read", path, &error))?;
+        check_dump(&file)?;
+        self.run_all(Reader::of_script(BufReader::new(file))?, depth)
     }
 
     /// Runs a statement in the shell's session, and prints its result.
@@ -201,15 +233,12 @@ impl Shell<'_> {
     }
 }
 
-/// If standard input is a file with a dump, reads it to its end and goes back. A dump drops each
+/// If this is a regular file with a dump, reads it to its end and goes back. A dump drops each
 /// table before it fills it, so one that is cut short must not begin.
-fn check_dump() -> Result<(), Failed> {
-    let Ok(mut file) = io::stdin().as_fd().try_clone_to_owned().map(File::from) else {
-        return Ok(());
-    };
+fn check_dump(mut file: &File) -> Result<(), Failed> {
     let is_file = file.metadata().is_ok_and(|variables| variables.is_file());
     let Some(start) = file.stream_position().ok().filter(|_| is_file) else { return Ok(()) };
-    let mut reader = Reader::of_script(BufReader::new(&file))?;
+    let mut reader = Reader::of_script(BufReader::new(file))?;
     for count in 1.. {
         match reader.next_statement(Quoting::default()) {
             Ok(Some(_)) if reader.is_in_dump() || count < DUMP_SHOWS_WITHIN => {}

@@ -8,7 +8,10 @@ use super::utf16;
 use crate::http::STATEMENT_BYTES_MAX;
 use kit::cli::report::{Exit, Failed};
 use sql_types::Charset;
+use std::ffi::OsStr;
 use std::io::{self, BufRead, Read, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// A long line is read in pieces of this size.
@@ -115,6 +118,9 @@ impl<'a> Reader<'a> {
                 }
                 Within::Code if self.has_begun() => self.code(quoting),
                 Within::Code if self.sees_exit() => return Ok(None),
+                Within::Code if !self.is_in_dump() && source_path(self.rest()).is_some() => {
+                    return Ok(Some(self.take_line()));
+                }
                 Within::Code => self.between_statements()?,
                 Within::Quotes(quote) => self.quoted(quote, quoting),
                 Within::LineComment => self.comment(b"\n"),
@@ -126,6 +132,21 @@ impl<'a> Reader<'a> {
                 return Err(Failed::new(Exit::No, what).help("split it, or close its quotes"));
             }
         }
+    }
+
+    /// The file to run, if the last statement is the client's command `source`. A dump comes from
+    /// another server, so it may not name files of this machine.
+    pub fn source_command<'s>(&self, statement: &'s Statement) -> Option<&'s Path> {
+        source_path(&statement.text).filter(|_| !self.is_in_dump())
+    }
+
+    /// A command of the client ends with the delimiter or with its line.
+    fn take_line(&mut self) -> Statement {
+        let (rest, line) = (self.rest(), self.line);
+        let end = rest.windows(self.delimiter.len()).position(|it| it == self.delimiter);
+        let text = rest[..end.unwrap_or(rest.len())].to_vec();
+        self.advance(text.len());
+        Statement { text, line }
     }
 
     fn rest(&self) -> &[u8] {
@@ -301,6 +322,17 @@ fn delimiter_command(line: &[u8]) -> Option<&[u8]> {
         [first, inner @ .., last] if is_quote(*first) && first == last => inner,
         word => word,
     })
+}
+
+/// The argument of the client's command `source` or `\.`, if the text begins with one.
+fn source_path(text: &[u8]) -> Option<&Path> {
+    let (word, rest) = text.split_at(text.iter().take(7).position(u8::is_ascii_whitespace)?);
+    let path = match rest.trim_ascii() {
+        [first, inner @ .., last] if is_quote(*first) && first == last => inner,
+        path => path,
+    };
+    let is_command = word.eq_ignore_ascii_case(b"source") || word == b"\\.";
+    (is_command && !path.is_empty()).then(|| Path::new(OsStr::from_bytes(path)))
 }
 
 fn unreadable(line: u64, error: &io::Error) -> Failed {

@@ -179,6 +179,7 @@ fn begin<'a>(
     counter.into_iter().for_each(|counter| session.count(counter, 1));
     let text = shown(statement, text);
     session.process.begin(Some(&text), session.database.as_deref());
+    session.access.statement_time_max().into_iter().for_each(|time| session.process.limit(time));
     text
 }
 

@@ -1,5 +1,6 @@
 //! `underpin topic` and `underpin group`.
 
+pub mod apply;
 mod group;
 mod stream;
 mod topic;

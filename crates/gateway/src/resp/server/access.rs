@@ -14,13 +14,13 @@ use crate::resp::conn::Conn;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::errors::CommandError;
 use crate::resp::table::{self, Context, Spec};
-use base::Bytes;
+use base::{Bytes, ClusterVersion};
 use state::keyspace::sharded::{is_ordered, is_system};
 use state::keyspace::spec::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use state::kv::Bucket;
 use state::redis::args::{is, natural};
 use state::redis::users::rule_error;
-use state::users::{Category, DEFAULT, Denied, RuleError, words};
+use state::users::{Category, DEFAULT, Denied, RuleError, User, words};
 
 /// Whether a request can be looked at now.
 pub enum Ready {
@@ -170,6 +170,7 @@ pub fn credentials(args: &[Bytes]) -> Option<(Bytes, Bytes)> {
 fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, CommandError> {
     let rules = gather(&args[3..])?;
     rules.iter().try_for_each(|word| check(word).map_err(|why| rule_error(word, why)))?;
+    check_new(conn, server, &args[2], &rules)?;
     let user = server.guard.user(&args[2]);
     let is_secret = |word: &Bytes| {
         matches!(word.first(), Some(b'>' | b'<' | b'#' | b'!')) || word.starts_with(b"accesskey:")
@@ -200,6 +201,38 @@ fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, CommandEr
     Ok(Ready::As([&args[..3], &rules[..]].concat()))
 }
 
+/// Refuses a rule that some nodes could not read, or a misspelled one about a service. Rules that are
+/// stored already stay valid: the user's own, those of a backup, and those that a service copies.
+fn check_new(
+    conn: &Conn,
+    server: &Server,
+    name: &[u8],
+    rules: &[Bytes],
+) -> Result<(), CommandError> {
+    let Some(node) = &server.options.rule_check else { return Ok(()) };
+    let refuse = |word: &[u8], why: &str| {
+        CommandError::quoting("ERR Error in ACL SETUSER modifier '", word, &format!("': {why}"))
+    };
+    let mut added = User::default();
+    for word in rules {
+        // Malformed words are reported by the leader, which knows the user's other rules.
+        let _ = added.take(word);
+        if added.quota.statement_ms > 0 && node.cluster_version() < ClusterVersion::V0_4 {
+            return Err(refuse(word, "this quota can be set once the upgrade is finalized"));
+        }
+    }
+    let is_of_service = conn.origin.incarnation.is_some() && !conn.origin.http;
+    if is_of_service || rules.iter().any(|word| word.starts_with(b"incarnation:")) {
+        return Ok(());
+    }
+    let user = server.guard.user(name);
+    let has = |new: &Bytes| user.iter().flat_map(|it| it.service_patterns()).any(|old| old == new);
+    added.service_patterns().filter(|pattern| !has(pattern)).try_for_each(|pattern| {
+        let word = [b"%S~", &pattern[..]].concat();
+        node.check_service_pattern(pattern).map_err(|why| refuse(&word, &why))
+    })
+}
+
 /// How a sealed password begins.
 const SEALED: &[u8] = b"pbkdf2:";
 
@@ -228,7 +261,7 @@ fn gather(args: &[Bytes]) -> Result<Vec<Bytes>, CommandError> {
 }
 
 /// Whether the commands and categories of a rule exist.
-fn check(word: &[u8]) -> Result<(), RuleError> {
+pub fn check(word: &[u8]) -> Result<(), RuleError> {
     match word {
         [b'(', inside @ .., b')'] => words(inside).into_iter().try_for_each(check),
         [b'+' | b'-', b'@', name @ ..] => {

@@ -10,12 +10,19 @@ pub enum Kind {
     Sql,
     /// A shell.
     Shell,
+    /// `underpin apply`.
+    Apply,
 }
 
-/// The scripts in a folder. Other files and folders may be the scripts' data.
+/// The scripts in a folder, or a single file for `underpin apply`. A folder's other files and
+/// folders may be the scripts' data.
 pub fn list(folder: &Path) -> Result<Vec<(PathBuf, Kind)>, Failed> {
+    if folder.is_file() && folder.extension().is_some_and(|it| it.eq_ignore_ascii_case("toml")) {
+        return Ok(vec![(folder.to_owned(), Kind::Apply)]);
+    }
     let wrong = |what: String| {
-        Failed::new(Exit::Usage, what).help("--init takes a folder with *.sql and *.sh files")
+        Failed::new(Exit::Usage, what)
+            .help("--init takes a *.toml file, or a folder with *.apply.toml, *.sql and *.sh files")
     };
     let unreadable = |error| wrong(format!("cannot read {}: {error}", folder.display()));
     let mut files = Vec::new();
@@ -28,6 +35,7 @@ pub fn list(folder: &Path) -> Result<Vec<(PathBuf, Kind)>, Failed> {
         let kind = match name.to_lowercase().rsplit_once('.') {
             Some((_, "sql")) => Kind::Sql,
             Some((_, "sh")) => Kind::Shell,
+            Some((stem, "toml")) if stem.ends_with(".apply") => Kind::Apply,
             Some((stem, "gz" | "xz" | "zst" | "bz2")) if stem.ends_with(".sql") => {
                 say(&format!(
                     "note: {} is compressed, so only a script can load it",

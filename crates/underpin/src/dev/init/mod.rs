@@ -60,7 +60,8 @@ impl Init {
         Ok(Some(Init { database: database.to_owned(), files }))
     }
 
-    /// Creates the database if it is missing, and runs the files if the cluster is new.
+    /// Creates the database if it is missing, and applies the files. Scripts run only if the cluster
+    /// is new.
     pub fn run(
         &self,
         is_new: bool,
@@ -71,14 +72,17 @@ impl Init {
         let mut create = programs.command("underpin");
         create.args(["sql", "--timeout=60s", &format!("CREATE DATABASE IF NOT EXISTS `{name}`")]);
         // Its only warning is that the database exists.
-        sql(create.stdin(Stdio::null()), "--database", programs, events)?;
-        if is_new {
-            self.files.iter().try_for_each(|(path, kind)| match kind {
-                Kind::Sql => self.sql_file(path, programs, events),
-                Kind::Shell => shell::run(path, programs, events),
-            })?;
-        } else if !self.files.is_empty() {
-            say("note: the files of --init are not run, because the cluster is not new");
+        underpin(create.stdin(Stdio::null()), "--database", programs, events)?;
+        for (path, kind) in &self.files {
+            match kind {
+                Kind::Apply => apply(path, programs, events)?,
+                Kind::Sql if is_new => self.sql_file(path, programs, events)?,
+                Kind::Shell if is_new => shell::run(path, programs, events)?,
+                Kind::Sql | Kind::Shell => {}
+            }
+        }
+        if !is_new && self.files.iter().any(|(_, kind)| !matches!(kind, Kind::Apply)) {
+            say("note: the scripts of --init are not run, because the cluster is not new");
         }
         IS_DONE.store(true, SeqCst);
         Ok(())
@@ -103,15 +107,23 @@ impl Init {
         let file = File::open(path).map_err(unreadable)?;
         let mut command = programs.command("underpin");
         command.args(["sql", &format!("--database={}", self.database)]).stdin(file);
+        // `source FILE` names a file beside this one.
+        command.current_dir(path.parent().expect("it was found in a folder"));
         let source = path.display().to_string();
-        let warnings = sql(&mut command, &source, programs, events)?;
+        let warnings = underpin(&mut command, &source, programs, events)?;
         warnings.lines().for_each(|warning| say(&format!("{source}: {warning}")));
         Ok(())
     }
 }
 
-/// Runs `underpin sql`, and returns its warnings. Its error names `source`.
-fn sql(
+fn apply(path: &Path, programs: &Programs, events: &Receiver<Event>) -> Result<(), Unfinished> {
+    let mut command = programs.command("underpin");
+    command.args(["apply", "--timeout=60s", "--"]).arg(path).stdin(Stdio::null());
+    underpin(&mut command, "--init", programs, events).map(drop)
+}
+
+/// Runs a command of this binary, and returns its warnings. Its error names `source`.
+fn underpin(
     command: &mut Command,
     source: &str,
     programs: &Programs,
@@ -127,7 +139,7 @@ fn sql(
     }
     let error = match format!("\n{said}").split_once("\nerror: ") {
         Some((_, error)) => error.trim_end().to_owned(),
-        None => format!("`underpin sql` ended with exit code {code}"),
+        None => format!("`underpin` ended with exit code {code}"),
     };
     Err(Failed::new(Exit::No, format!("{source}: {error}")).into())
 }

@@ -51,7 +51,7 @@ def _underpin_reset(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addini("underpin_init", "a folder of *.sql and *.sh files that set the cluster up")
+    parser.addini("underpin_init", "the file or folder that sets the cluster up, as for --init")
     parser.addini("underpin_nodes", "the number of nodes", default="3")
     parser.addini("underpin_database", "the database in DATABASE_URL", default="dev")
     parser.addini("underpin_reset", "undo the changes of each test", "bool", default=True)

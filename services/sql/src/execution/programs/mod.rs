@@ -42,6 +42,7 @@ pub async fn run_event(session: &mut Session, event: &Arc<StoredProgram>) -> Res
     let run = async {
         let (user, frame) = (definer(session, event)?, frame(session, event)?);
         user.require_database(&crate::access::EVENT, &event.name.database)?;
+        user.statement_time_max().into_iter().for_each(|time| session.process.limit(time));
         let mut entered = Entered::new(session, (event, frame), Some(user), None);
         interpreter::run(&mut entered, &cx, &mut Collected::discarding()).await.map(|_| Done::Rows)
     };
