@@ -16,8 +16,8 @@ const TIMES: &[(&str, f64)] =
     &[("ns", 1e3), ("us", 1e3), ("ms", 1e3), ("s", 1e3), ("min", 60.), ("h", 60.), ("d", 24.)];
 
 pub(super) const FUNCTIONS: &[Definition] = &[
-    define("format_bytes", (1, 1), |b| b.text(11), |c| Ok(show(c.double(0)?, 4, "bytes", BYTES))),
-    define("format_pico_time", (1, 1), |b| b.text(11), |c| Ok(show(c.double(0)?, 3, "ps", TIMES))),
+    define("format_bytes", (1, 1), |b| b.text(14), |c| Ok(show(c.double(0)?, 4, "bytes", BYTES))),
+    define("format_pico_time", (1, 1), |b| b.text(14), |c| Ok(show(c.double(0)?, 3, "ps", TIMES))),
 ];
 
 /// A number of the smallest unit is whole, and is padded to `width`.
