@@ -4,8 +4,8 @@
 //! its metadata locks or its snapshot, whose answers carry the catalog's version. If that is newer,
 //! the statement is planned again. So it needs no request of its own to be sure of the catalog.
 //!
-//! A plain write in autocommit goes further at its first attempt: its metadata locks travel with its
-//! first row lock. If they would have to wait, or if the catalog is newer, it is run again.
+//! A plain write goes further at its first attempt: its metadata locks travel with its first row
+//! lock. If they would have to wait, or if the catalog is newer, it is run again.
 
 use crate::binlog::gtids;
 use crate::catalog::metadata_lock;
@@ -91,10 +91,13 @@ pub async fn run(
             continue;
         }
         let (mut scope, epoch) = (enter(session, plan)?, session.plans.epoch());
-        let can_repeat =
-            scope.is_autocommit() && plan.columns().is_none() && !statement.assigns_variables();
+        let can_repeat = plan.columns().is_none() && !statement.assigns_variables();
         let is_autocommit = scope.is_autocommit();
-        scope.defers_locks = can_repeat && attempt == 1 && is_plain_write(plan);
+        scope.defers_locks = can_repeat
+            && attempt == 1
+            && session.transactions.nested.is_none()
+            && session.transactions.check_active().is_ok()
+            && is_plain_write(plan);
         let tables = plan.tables();
         let opened =
             match open_tables(session, &mut scope, tables, plan.writes(), *read_catalog).await {
@@ -103,6 +106,7 @@ pub async fn run(
             };
         let result = match opened {
             Ok(false) => {
+                scope.txn.withdraw_deferred_locks();
                 session.transactions.leave(scope, Ok(())).await?;
                 cx.take_warnings();
                 continue;
@@ -115,12 +119,19 @@ pub async fn run(
             Err(error) => Err(error),
         };
         // Without those locks, an error may be due to an outdated definition.
-        let result = scope.txn.take_deferred_locks().await.map_err(store_error).and(result);
+        let taken = scope.txn.take_deferred_locks().await;
+        let was_refused = taken == Err(sql_store::Error::WouldWait);
+        if scope.defers_locks && !is_autocommit {
+            scope.txn.withdraw_deferred_locks();
+            let held = tables.iter().filter(|_| taken.is_ok());
+            held.for_each(|(table, _)| session.transactions.note_held(&table.name));
+        }
+        let result = taken.map_err(store_error).and(result);
         let mut outcome = match session.transactions.leave(scope, result).await {
             // No row has been sent, so the client cannot have acted on anything. A statement that
             // has changed its session's variables or locks would do so twice.
             Err(error)
-                if error.is_deadlock()
+                if (if error.is_deadlock() { is_autocommit } else { was_refused })
                     && session.plans.epoch() == epoch
                     && can_repeat
                     && session.locks.named_count() == named_locks
@@ -220,6 +231,7 @@ fn is_plain_write(plan: &Plan) -> bool {
     plan.writes()
         && !plan.calls_functions()
         && !plan.may_run_programs()
+        && !plan.acts_on_session()
         && plan.tables().iter().all(|(table, _)| is_stored(table))
 }
 
@@ -365,7 +377,11 @@ async fn lock_definitions(
     let locks: Vec<_> =
         locks.iter().map(Vec::as_slice).chain(writes.then_some(WRITERS_LOCK)).collect();
     if scope.defers_locks {
-        return scope.txn.defer_locks(&locks, session.catalog.version).map_err(store_error);
+        let deferred = match scope.is_autocommit() {
+            true => scope.txn.defer_locks(&locks, session.catalog.version),
+            false => scope.txn.defer_names(&locks, session.catalog.version),
+        };
+        return deferred.map_err(store_error);
     }
     let locked = scope.txn.lock_names(&locks, Mode::Shared, wait);
     session.process.set_state("Waiting for table metadata lock");

@@ -111,6 +111,7 @@ impl<'a> Binder<'a> {
         if let Some(definer) = self.privileges.definer.clone().filter(|_| name == "current_user") {
             args.push(self.typer().constant(definer.into()));
         }
+        self.bindings.effects.acts_on_session |= volatile;
         Ok(Some(Expr::with_volatility(Op::Session(name.to_owned()), args, ty?, volatile)))
     }
 

@@ -15,6 +15,8 @@ pub(crate) struct Effects {
     pub log: Option<Vec<BoundCall>>,
     /// Whether the plan depends on the values or types of variables.
     pub reads_variables: bool,
+    /// Whether it calls a function of the session that may have an effect, such as GET_LOCK.
+    pub acts_on_session: bool,
     /// Whether user variables may change while the statement runs.
     pub assigns: bool,
     /// The types of the user variables that the statement has assigned.

@@ -83,6 +83,7 @@ pub struct Plan {
     usage: Usage,
     concatenates_rows: bool,
     calls_functions: bool,
+    acts_on_session: bool,
     is_plain_query: bool,
     /// Whether it is a query of one table with FORCE INDEX.
     forces_index: bool,
@@ -225,6 +226,7 @@ impl Statement {
             slot_count: bindings.slots.count(),
             usage: bindings.usage,
             calls_functions: bindings.effects.calls_functions(),
+            acts_on_session: bindings.effects.acts_on_session,
             concatenates_rows: bindings.effects.concatenates_rows,
             is_plain_query: matches!(self.0.body, Body::Query(_)) && self.1.is_none(),
             forces_index: estimate::forces_index(&self.0.body),
@@ -387,6 +389,11 @@ impl Plan {
     /// Returns whether it calls one, or changes a table that has triggers.
     pub fn may_run_programs(&self) -> bool {
         self.calls_functions || self.usage.has_triggers
+    }
+
+    /// Returns whether it calls a function that a rollback may not undo, such as GET_LOCK.
+    pub fn acts_on_session(&self) -> bool {
+        self.acts_on_session
     }
 
     /// Returns whether it is a SELECT that a client has written as such.

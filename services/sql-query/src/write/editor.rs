@@ -291,9 +291,16 @@ impl<'w> Editor<'w> {
             change.log_keys(target).next().is_some()
                 || target.children.iter().any(|child| child.relies_on_entry(change))
         };
-        if read.is_empty() && !changes.iter().any(needs_locks_now) {
+        // The key of a generated id has been locked with it.
+        let has_locks_for_read = match &read[..] {
+            [] => true,
+            [key] => run.transaction.has_locked_key(key),
+            _ => false,
+        };
+        if has_locks_for_read && !changes.iter().any(needs_locks_now) {
             let wait = Wait::For(run.settings.lock_wait);
-            return run.transaction.lock_for_write(&locked, wait).await.map_err(store_error);
+            run.transaction.lock_for_write(&locked, wait).await.map_err(store_error)?;
+            locked.clear();
         }
         self.lock_and_read(&locked, read, run).await
     }

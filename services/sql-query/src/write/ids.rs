@@ -1,11 +1,13 @@
 //! Gives out the ids of an AUTO_INCREMENT column within one statement.
 
+use bytes::Bytes;
+use sql_store::Transaction;
 use sql_types::{Result, SqlMode, Type, Value};
 
 use crate::errors::store_error;
 use crate::exec::Run;
-use crate::layout::auto_increment_counter;
-use crate::schema::{AutoIncrement, Table};
+use crate::layout::{Layout, PRIMARY, auto_increment_counter, index_range};
+use crate::schema::{AutoIncrement, IndexId, Table};
 
 /// A statement that does not know its size reserves 1, 2, 4 and so on up to this many ids.
 const RESERVED_MAX: u64 = 65_535;
@@ -72,19 +74,65 @@ impl Ids {
         }
     }
 
-    /// Returns a new id. `rows_left` is how many rows the statement may still need one for.
-    pub async fn take(&mut self, rows_left: Option<u64>, run: &mut Run<'_>) -> Result<Value> {
+    /// Whether rows with generated ids come after all others in the primary key.
+    fn appends_to(&self, layout: &Layout) -> bool {
+        let first = layout.indexes[PRIMARY].parts.first();
+        self.kind == AutoIncrement::Sequential
+            && first.is_some_and(|part| part.column == self.column && !part.descending)
+    }
+
+    /// Spares the reads that look for duplicates of the row with this key, and of those after it.
+    pub async fn expect_rows(
+        &self,
+        layout: &Layout,
+        first: &Bytes,
+        txn: &Transaction,
+    ) -> Result<()> {
+        if !self.appends_to(layout) {
+            return Ok(());
+        }
+        let mut keys = index_range(layout.table.id, IndexId::PRIMARY);
+        keys.start = first.clone();
+        txn.expect_appends(keys).await.map_err(store_error)
+    }
+
+    /// Whether the id of a row is in the key that its transaction has written before. The counter
+    /// has then passed it.
+    pub fn is_reused(&self, layout: &Layout, row: &[Value], run: &Run<'_>) -> Result<bool> {
+        if !self.appends_to(layout) || !run.transaction.has_writes() {
+            return Ok(false);
+        }
+        run.transaction.has_written(&layout.parts_key(PRIMARY, row)).map_err(store_error)
+    }
+
+    /// Returns a new id. `rows_left` is how many rows the statement may still need one for. With
+    /// `locks_in`, the statement is going to lock that table's row, and one request may do both.
+    pub async fn take(
+        &mut self,
+        rows_left: Option<u64>,
+        locks_in: Option<&Layout>,
+        run: &mut Run<'_>,
+    ) -> Result<Value> {
+        let is_whole_key =
+            |it: &&Layout| self.appends_to(it) && it.indexes[PRIMARY].parts.len() == 1;
+        let keyed = locks_in.filter(is_whole_key).filter(|_| self.ty.is_integer());
+        let prefix = keyed.map(|layout| &layout.indexes[PRIMARY].prefix[..]);
         self.follows_explicit |= self.has_jumped;
         let id = match self.kind {
             AutoIncrement::Snowflake => run.session.snowflake_id().await?,
-            AutoIncrement::Sequential => self.next_in_sequence(rows_left, run).await?,
+            AutoIncrement::Sequential => self.next_in_sequence(rows_left, prefix, run).await?,
         };
         // Once the type is exhausted its greatest id repeats, and so is a duplicate, as in MySQL.
         let greatest = self.ty.range().1 as u64;
         sql_types::store(Value::UInt(id.min(greatest)), &self.ty, "", 1, run.cx)
     }
 
-    async fn next_in_sequence(&mut self, rows_left: Option<u64>, run: &mut Run<'_>) -> Result<u64> {
+    async fn next_in_sequence(
+        &mut self,
+        rows_left: Option<u64>,
+        prefix: Option<&[u8]>,
+        run: &mut Run<'_>,
+    ) -> Result<u64> {
         let step = run.settings.auto_increment_increment.max(1);
         let offset = Some(run.settings.auto_increment_offset).filter(|offset| *offset <= step);
         let align = |id: u64| id.saturating_add((offset.unwrap_or(0) + step - id % step) % step);
@@ -100,8 +148,11 @@ impl Ids {
             self.last_reserved =
                 rows_left.unwrap_or((2 * self.last_reserved).clamp(1, RESERVED_MAX));
             let count = self.last_reserved.saturating_mul(step);
-            self.next =
-                run.transaction.next_ids(&self.counter, count).await.map_err(store_error)?;
+            let first = match prefix.filter(|_| count == 1) {
+                Some(prefix) => run.transaction.next_key_id(&self.counter, prefix).await,
+                None => run.transaction.next_ids(&self.counter, count).await,
+            };
+            self.next = first.map_err(store_error)?;
             self.end = self.next.saturating_add(count);
         }
         let id = align(self.next);

@@ -262,7 +262,7 @@ impl<'w> Inserter<'w> {
         if forgive(checked, ignores, run)?.is_none() {
             return Ok(());
         }
-        let mut generated_id = false;
+        let (mut generated_id, is_alone) = (false, self.row_count == Some(1));
         if let Some(ids) = &mut self.ids {
             generated_id = ids.is_wanted(&values, run);
             if generated_id {
@@ -271,8 +271,9 @@ impl<'w> Inserter<'w> {
                     && !self.pending.iter().any(|row| row.generated_id);
                 let left =
                     self.row_count.map(|count| if first { count } else { count - self.records });
-                values[ids.column] = ids.take(left, run).await?;
-            } else {
+                let locks_in = Some(&target.layout).filter(|_| is_alone && !ignores);
+                values[ids.column] = ids.take(left, locks_in, run).await?;
+            } else if !(is_alone && ids.is_reused(&target.layout, &values, run)?) {
                 ids.note(&values, run);
             }
         }
@@ -342,6 +343,9 @@ impl<'w> Inserter<'w> {
         let images = images.collect::<Result<Vec<Image>>>()?;
         let mut changes: Vec<_> = images.iter().map(Change::insert).collect();
         self.editor.clear();
+        if let Some(ids) = self.ids.as_ref().filter(|_| rows[0].generated_id) {
+            ids.expect_rows(&target.layout, &images[0].row.key, run.transaction).await?;
+        }
         // That takes a further read, which a bulk load is spared. An upsert changes its duplicates,
         // so it cannot rely on those that it has found beforehand.
         let only_skips = self.ignores() && self.upsert.is_none();

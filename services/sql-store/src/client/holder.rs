@@ -1,6 +1,6 @@
 //! A node's side of a holder: its requests for locks and ids.
 
-use crate::client::holder_state::{HolderState, Lease, Phase};
+use crate::client::holder_state::{Deferred, HolderState, Lease, Phase};
 use crate::client::{Client, snapshots};
 use crate::layout::{self, HolderId, Unused};
 use crate::lock::spilled::SpilledLocks;
@@ -9,6 +9,7 @@ use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
 };
 use crate::{Error, KeyRange, Mode, Result, Snapshot, Wait, locked};
+use base::ClusterVersion;
 use bytes::Bytes;
 use handle::Pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -110,11 +111,19 @@ impl Holder {
         locked(&self.state).enter(phase);
     }
 
-    /// Has its next request take shared locks first. That fails if they would have to wait, or if the
-    /// catalog is newer than a version.
-    pub fn defer(&self, targets: Vec<Target>, catalog_version: u64) {
+    /// Has its next request take shared locks first. It fails with `refusal` if they would have to
+    /// wait, or if the catalog is newer than a version.
+    pub fn defer(&self, mut targets: Vec<Target>, catalog_version: u64, refusal: Error) {
         let mut state = locked(&self.state);
-        state.deferred = Some(DeferredLocks { claim: state.claim, targets, catalog_version });
+        targets.retain(|it| !state.locks.covers(it, Mode::Shared));
+        let locks = DeferredLocks { claim: state.claim, targets, catalog_version };
+        state.deferred =
+            (!locks.targets.is_empty()).then_some(Deferred { locks, refusal, is_refused: false });
+    }
+
+    /// Gives up the locks that no request has taken.
+    pub fn withdraw_deferred(&self) {
+        locked(&self.state).deferred = None;
     }
 
     pub fn has_deferred(&self) -> bool {
@@ -173,6 +182,34 @@ impl Holder {
                 Ok(before)
             }
             other => Err(other.into_error()),
+        })
+        .await
+    }
+
+    /// Takes one id, and locks its key in the same request if it can. Returns the id, and the state
+    /// that the manager has applied if the answer has shown that.
+    pub async fn draw_key(&self, name: &[u8], prefix: &[u8]) -> Result<(u64, Option<Snapshot>)> {
+        let Client { db, options, .. } = &*self.client;
+        let _alone = self.requests.lock().await;
+        // A request for locks is what moves them to files.
+        let is_full = self.with_locks(|held| held.key_bytes > options.key_lock_bytes);
+        if is_full || db.cluster_version() < ClusterVersion::V0_4 {
+            let before = self.change_counter(name, CounterChange::Add(1)).await?;
+            return Ok((before.saturating_add(1), None));
+        }
+        let (name, prefix) = (&Bytes::copy_from_slice(name), &Bytes::copy_from_slice(prefix));
+        let request =
+            |claim| Request::DrawKey { claim, name: name.clone(), prefix: prefix.clone() };
+        self.ask(request, |reply, state| {
+            let Reply::Drawn { applied, id, is_locked, .. } = reply else {
+                return Err(reply.into_error());
+            };
+            let seen = state.counters.entry(name.clone()).or_default();
+            *seen = id.max(*seen);
+            if is_locked {
+                state.locks.add(Target::numbered(prefix, id), Mode::Exclusive);
+            }
+            Ok((id, Some(applied)))
         })
         .await
     }
@@ -321,7 +358,10 @@ impl Holder {
         while db.now() < deadline {
             let (claim, deferred) = {
                 let state = locked(&self.state);
-                (state.claim, state.deferred.clone())
+                if let Some(Deferred { refusal, is_refused: true, .. }) = &state.deferred {
+                    return Err(refusal.clone());
+                }
+                (state.claim, state.deferred.as_ref().map(|it| it.locks.clone()))
             };
             if claim.ticket.is_none() && self.client.is_leaving() {
                 // The connection usually closes first, and its client turns to another node.
@@ -329,7 +369,16 @@ impl Holder {
                 return Err(Error::Unavailable("this node is stopping".into()));
             }
             let reply = snapshots::call(&self.client, (request(claim), deferred)).await?;
-            let (Reply::Lock { ticket, .. } | Reply::Counter { ticket, .. }) = reply else {
+            if matches!(reply, Reply::Conflict)
+                && let Some(deferred) = &mut locked(&self.state).deferred
+            {
+                deferred.is_refused = true;
+                return Err(deferred.refusal.clone());
+            }
+            let (Reply::Lock { ticket, .. }
+            | Reply::Counter { ticket, .. }
+            | Reply::Drawn { ticket, .. }) = reply
+            else {
                 return Err(reply.into_error());
             };
             {
@@ -340,7 +389,8 @@ impl Holder {
                     {
                         return Err(Reply::Lost.into_error());
                     }
-                    for target in state.deferred.take().into_iter().flat_map(|it| it.targets) {
+                    for target in state.deferred.take().into_iter().flat_map(|it| it.locks.targets)
+                    {
                         state.locks.add(target, Mode::Shared);
                     }
                     return accept(reply, &mut state);

@@ -4,7 +4,7 @@ use crate::lock::spilled::SpilledLocks;
 use crate::lock::{LockSet, Target};
 use crate::message::nodes::Reported;
 use crate::message::{Claim, DeferredLocks};
-use crate::{Direction, KeyRange, Mode, Snapshot, locked};
+use crate::{Direction, Error, KeyRange, Mode, Snapshot, locked};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -19,9 +19,16 @@ pub struct HolderState {
     pub lease: Lease,
     /// The counters that it has changed, each with the value that it left.
     pub counters: BTreeMap<Bytes, u64>,
-    /// The locks that its first request takes.
-    pub deferred: Option<DeferredLocks>,
+    pub deferred: Option<Deferred>,
     phase: Phase,
+}
+
+/// The locks that a holder's next request takes.
+pub struct Deferred {
+    pub locks: DeferredLocks,
+    /// What that request fails with if they are not granted. All later ones then do too.
+    pub refusal: Error,
+    pub is_refused: bool,
 }
 
 /// The right to lock keys in a range without the manager, because nobody else has a lock there. The

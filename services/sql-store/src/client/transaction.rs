@@ -6,9 +6,9 @@ use crate::client::holder::Holder;
 use crate::client::tail::Value;
 use crate::client::timeouts::{self, WhileHeld};
 use crate::client::{Client, Pin, commit, versions};
-use crate::layout::{HolderId, KeyWrite, fits, queue, size};
+use crate::layout::{self, BUCKET, HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
-use crate::message::{BranchStep, CommitRequest, CounterChange, Submission};
+use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Submission};
 use crate::staging::Stager;
 use crate::{Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap};
 use crate::{NamedLock, Result, Savepoint, Scan, Session, Snapshot, View, Wait, locked};
@@ -321,6 +321,23 @@ impl Transaction {
         holder.is_some_and(|it| it.has_locked(range))
     }
 
+    /// Whether it has locked a key exclusively, and keeps that lock in memory.
+    pub fn has_locked_key(&self, key: &[u8]) -> bool {
+        let holder = self.state().holder.clone();
+        holder.is_some_and(|it| it.with_locks(|it| it.covers(&Target::key(key), Mode::Exclusive)))
+    }
+
+    /// Announces that it will insert keys at the end of a range, from its start on. If the node finds
+    /// nothing stored there, this transaction and later ones need no request to read such keys.
+    pub async fn expect_appends(&self, keys: KeyRange) -> Result<()> {
+        let Client { db, tail, .. } = &*self.0.session.client;
+        let Some(mark) = locked(tail).lacks_end(&keys) else { return Ok(()) };
+        if Box::pin(db.range(&BUCKET, &layout::stored_range(&keys).limit(1))).await?.is_empty() {
+            locked(tail).keep_end(keys, mark);
+        }
+        Ok(())
+    }
+
     /// Announces that it will lock many keys with this prefix. While nobody else locks any of them,
     /// that takes no requests.
     pub fn expect_locks(&self, prefix: &[u8]) -> Result<()> {
@@ -384,9 +401,24 @@ impl Transaction {
     /// [`Transaction::lock_for_write`] with its commit. It fails with [`Error::Aborted`] if one of
     /// them would have to wait, or if the catalog is newer than this version by then.
     pub fn defer_locks(&self, names: &[&[u8]], catalog_version: u64) -> Result<()> {
-        self.holder()?.defer(names.iter().map(|it| Target::name(it)).collect(), catalog_version);
+        let targets = names.iter().map(|it| Target::name(it)).collect();
+        self.holder()?.defer(targets, catalog_version, Reply::Conflict.into_error());
         self.state().is_optimistic = true;
         Ok(())
+    }
+
+    /// The same for a statement that can be run again within its transaction. Only the names travel.
+    /// If they are refused, all its requests fail with [`Error::WouldWait`], until
+    /// [`Transaction::withdraw_deferred_locks`] ends that.
+    pub fn defer_names(&self, names: &[&[u8]], catalog_version: u64) -> Result<()> {
+        let targets = names.iter().map(|it| Target::name(it)).collect();
+        self.holder().map(|holder| holder.defer(targets, catalog_version, Error::WouldWait))
+    }
+
+    /// Gives up the locks on those names, unless a request has taken them.
+    pub fn withdraw_deferred_locks(&self) {
+        let holder = self.state().holder.clone();
+        holder.iter().for_each(|holder| holder.withdraw_deferred());
     }
 
     /// Takes the locks on those names now, unless a request has.
@@ -476,6 +508,24 @@ impl Transaction {
     /// `u64::MAX`. No change of a counter is undone by a rollback.
     pub async fn next_ids(&self, counter: &[u8], count: u64) -> Result<u64> {
         Ok(self.change_counter(counter, CounterChange::Add(count)).await?.saturating_add(1))
+    }
+
+    /// Takes one id for a row whose key is a prefix and that integer. The same request locks the key,
+    /// unless that would have to wait.
+    pub fn next_key_id<'a>(
+        &'a self,
+        counter: &'a [u8],
+        prefix: &'a [u8],
+    ) -> Pending<'a, Result<u64>> {
+        Box::pin(async move {
+            fits("key", counter.len(), KEY_BYTES_MAX)?;
+            let holder = self.holder()?;
+            let (id, applied) = self.note(holder.draw_key(counter, prefix).await)?;
+            if let Some(applied) = applied {
+                self.note_answer(applied)?.confirm(applied);
+            }
+            Ok(id)
+        })
     }
 
     /// Makes all later ids of a counter greater than `last`.
@@ -816,14 +866,20 @@ impl Transaction {
                 timeouts::lock((&self.0.session, &holder), request, wait, other.as_deref());
             let reply = self.note(Box::pin(locking).await)?;
             reply.skipped.iter().for_each(|index| grants[places[*index]] = false);
-            self.0.session.seen.fetch_max(reply.applied.timestamp, Relaxed);
-            let mut state = self.open()?;
-            state.catalog_version = state.catalog_version.max(reply.applied.catalog_version);
+            let mut state = self.note_answer(reply.applied)?;
             if !reply.is_leased {
                 state.confirm(reply.applied);
             }
             Ok(grants)
         })
+    }
+
+    /// The manager has answered a request for locks when it had applied this.
+    fn note_answer(&self, applied: Snapshot) -> Result<MutexGuard<'_, State>> {
+        self.0.session.seen.fetch_max(applied.timestamp, Relaxed);
+        let mut state = self.open()?;
+        state.catalog_version = state.catalog_version.max(applied.catalog_version);
+        Ok(state)
     }
 
     fn change_counter<'a>(

@@ -33,6 +33,13 @@ impl Target {
         Target::Point(crate::layout::data_key(key))
     }
 
+    /// The key of the row whose primary key is this integer. A caller that spells its keys otherwise
+    /// still locks them, with a request of their own.
+    pub fn numbered(prefix: &[u8], id: u64) -> Target {
+        let digits = &id.to_be_bytes()[id.leading_zeros() as usize / 8..];
+        Target::key(&[prefix, &[0x80 + digits.len() as u8], digits].concat())
+    }
+
     pub fn range(range: &KeyRange) -> Target {
         Target::Range(crate::layout::data_range(range))
     }

@@ -218,6 +218,13 @@ pub enum Request {
         outline: Outline,
         range: KeyRange,
     },
+    /// Takes one id, and locks its [key](Target::numbered) if that needs no wait. It is sent only
+    /// once an upgrade from release 0.3.0 is finalized.
+    DrawKey {
+        claim: Claim,
+        name: Bytes,
+        prefix: Bytes,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -268,6 +275,12 @@ pub enum Reply {
         first: Option<(u64, KeyRange)>,
     },
     Locks(Listed),
+    Drawn {
+        ticket: Ticket,
+        applied: Snapshot,
+        id: u64,
+        is_locked: bool,
+    },
 }
 
 fields!(Ticket: epoch, serial);
@@ -291,13 +304,13 @@ variants!(Request:
     8 Resolve { holder, since }, 9 Heartbeat(heartbeat),
     11 FindWriter { session, ranges, backward }, 12 ListLocks, 18 Spill { claim, outline },
     19 Snapshot(reader), 20 Reading(reading), 21 Submit(submission),
-    22 Lease { claim, outline, range });
+    22 Lease { claim, outline, range }, 23 DrawKey { claim, name, prefix });
 variants!(Reply:
     0 NotManager, 1 Interrupted, 2 Lost, 3 Done, 4 Waiting, 5 Forgotten, 6 Snapshot(snapshot),
     7 Lock { ticket, applied, outcome, unused }, 8 Number(number), 9 Counter { ticket, before },
     10 Committed(committed), 11 Heartbeat { applied, horizon }, 12 Failed(why),
     13 Published { applied, unused }, 15 Writer { timestamp, first }, 16 Locks(listed),
-    22 Updated { update, reply }, 23 Conflict);
+    22 Updated { update, reply }, 23 Conflict, 24 Drawn { ticket, applied, id, is_locked });
 
 impl Request {
     /// Whether it must not be sent again after it may have arrived.

@@ -174,7 +174,9 @@ impl Transactions {
     pub fn note_held(&mut self, table: &TableName) {
         if let Some(open) = &mut self.open {
             let before = open.tables.len();
-            open.tables.entry(table.clone()).or_insert(before);
+            if !open.tables.contains_key(table) {
+                open.tables.insert(table.clone(), before);
+            }
         }
     }
 

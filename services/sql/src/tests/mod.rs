@@ -1,6 +1,7 @@
 //! Tests on nodes in memory. What MySQL answers is checked with real clients, in `e2e/sql`.
 
 mod builds;
+mod calls;
 mod changefeeds;
 mod constraints;
 mod definers;

@@ -3,11 +3,12 @@
 //! Each node keeps a copy, which the manager's answers bring up to date. A reader looks here first,
 //! and only then reads the shards. So a version that it misses here was in the shards by then.
 //!
-//! The caches of [rows](row_cache) and [ranges](range_cache) lie below the tail, in place of the
-//! shards. A version that leaves the tail updates them. They are void once the node has missed a
-//! version, as it does those of a large transaction.
+//! The caches of [rows](row_cache), of [ranges](range_cache) and of the [ends] of tables lie below the
+//! tail, in place of the shards. A version that leaves the tail updates them. They are void once the
+//! node has missed a version, as it does those of a large transaction.
 
 mod block;
+mod ends;
 mod range_cache;
 mod row_cache;
 mod undo_cache;
@@ -21,6 +22,7 @@ use crate::message::Update;
 use crate::{Direction, Options};
 use base::KeyRange;
 use bytes::Bytes;
+use ends::Ends;
 use kit::metrics::{Gauge, Registry};
 use kit::resources::Resources;
 use range_cache::RangeCache;
@@ -40,10 +42,11 @@ pub struct Tail {
     applied: Positions,
     /// No version with a later timestamp has left, or has been missed.
     left_until: u64,
-    /// Counts the times that versions have left.
+    /// Counts the times that versions have left, or have been missed.
     trims: u64,
     rows: RowCache,
     ranges: RangeCache,
+    ends: Ends,
     pub undo: UndoCache,
     bytes: usize,
     gauge: Gauge,
@@ -80,6 +83,7 @@ impl Tail {
             trims: 0,
             rows: RowCache::new(options.cache_bytes),
             ranges: RangeCache::new(options.range_cache_bytes, registry),
+            ends: Ends::default(),
             undo: UndoCache::new(options.undo_cache_bytes, registry),
             bytes: 0,
             gauge: registry.gauge("underpin_sql_tail_bytes", help, &[]),
@@ -105,7 +109,9 @@ impl Tail {
         let (missed, charged) = (complete_after.min(until), self.bytes / CHARGE_BYTES);
         if missed > before {
             self.left_until = missed;
+            self.trims += 1;
             self.rows.void();
+            self.ends.void();
             self.ranges.void_before(missed);
         }
         self.known_until = until.max(before);
@@ -136,14 +142,28 @@ impl Tail {
     pub fn get(&self, key: &[u8], timestamp: u64, may_use_ranges: bool) -> Option<Value> {
         self.check_known(timestamp);
         let own = self.versions.get(key).and_then(|versions| visible(versions, timestamp));
-        let cached = own.or_else(|| self.rows.get(key, timestamp)).cloned();
-        cached.or_else(|| may_use_ranges.then(|| self.ranges.get(key, timestamp))?)
+        own.cloned()
+            .or_else(|| self.rows.get(key, timestamp))
+            .or_else(|| may_use_ranges.then(|| self.ranges.get(key, timestamp))?)
+            .or_else(|| self.ends.contains(key).then(Value::default))
     }
 
     /// Caches what a snapshot has read from the shards, after [`Tail::get`] had no answer.
     pub fn keep(&mut self, key: &[u8], value: &Value, timestamp: u64) {
         if self.left_until <= timestamp {
             self.rows.insert(key, value);
+        }
+    }
+
+    /// A mark for [`Tail::keep_end`], unless it knows an empty range with the same end.
+    pub fn lacks_end(&self, keys: &KeyRange) -> Option<Mark> {
+        keys.end.as_ref().is_some_and(|end| !self.ends.has(end)).then_some(Mark(self.trims))
+    }
+
+    /// A read since a mark has found nothing stored in a range, not even a tombstone.
+    pub fn keep_end(&mut self, KeyRange { start, end }: KeyRange, Mark(trims): Mark) {
+        if let Some(end) = end.filter(|_| trims == self.trims) {
+            self.ends.insert(start, end);
         }
     }
 
@@ -214,6 +234,7 @@ impl Tail {
             self.rows.update(key, value);
         }
         self.ranges.update(&left);
+        self.ends.update(&left);
     }
 
     fn check_known(&self, timestamp: u64) {

@@ -198,7 +198,9 @@ impl Requests<'_> {
             Request::AwaitFeed { sequence, wait_ms } => {
                 return self.await_feed(caller, sequence, wait_ms);
             }
-            Request::ReadCounter(ref name) | Request::ChangeCounter { ref name, .. }
+            Request::ReadCounter(ref name)
+            | Request::ChangeCounter { ref name, .. }
+            | Request::DrawKey { ref name, .. }
                 if counters.get(name).is_none() =>
             {
                 self.state.start(Errand::ReadCounter(caller.id, name.clone()));
@@ -207,6 +209,7 @@ impl Requests<'_> {
             }
             Request::ReadCounter(name) => Reply::Number(counters.get(&name)),
             Request::ChangeCounter { claim, name, change } => self.change(&claim, name, change),
+            Request::DrawKey { claim, name, prefix } => self.draw_key(&claim, name, &prefix),
             Request::Published(_) => Reply::Published { applied, unused: Unused },
             Request::Release(claim) => {
                 let was_valid = holders.is_valid(&claim);
@@ -305,6 +308,18 @@ impl Requests<'_> {
             self.state.counters.set(name, change.apply(before));
         }
         Reply::Counter { ticket, before }
+    }
+
+    fn draw_key(&mut self, claim: &Claim, name: Bytes, prefix: &[u8]) -> Reply {
+        let (ticket, id) = match self.change(claim, name, CounterChange::Add(1)) {
+            Reply::Counter { ticket, before } => (ticket, before.saturating_add(1)),
+            other => return other,
+        };
+        // Only their nodes know the locks that have been spilled.
+        let holders = &mut self.state.holders;
+        let is_locked = holders.outlines.is_empty()
+            && holders.try_lock(claim, &[Target::numbered(prefix, id)], Mode::Exclusive);
+        Reply::Drawn { ticket, applied: self.state.published, id, is_locked }
     }
 
     /// Makes sure that a commit can no longer happen, and then looks it up.

@@ -23,6 +23,8 @@ pub type Columns = &'static [usize];
 pub struct Table {
     /// Without one, its rows have hidden ids.
     pub primary: Option<Columns>,
+    /// Whether `id` is AUTO_INCREMENT.
+    pub generates_ids: bool,
     pub unique: Vec<Columns>,
     plain: Vec<Columns>,
     pub foreign: Vec<ForeignKey>,
@@ -104,7 +106,8 @@ impl Table {
         if random.chance(1, 3) {
             plain.push(&[V]);
         }
-        Table { primary, unique, plain, foreign: Vec::new(), trigger: None }
+        let generates_ids = primary.is_some() && random.chance(1, 2);
+        Table { primary, generates_ids, unique, plain, foreign: Vec::new(), trigger: None }
     }
 
     fn add(&mut self, key: ForeignKey, random: &mut Random) {
@@ -122,6 +125,7 @@ impl Table {
     fn items(&self) -> Vec<String> {
         let column = |(at, name)| match self.is_nullable(at) {
             true => format!("{name} INT"),
+            false if at == ID && self.generates_ids => format!("{name} INT AUTO_INCREMENT"),
             false => format!("{name} INT NOT NULL"),
         };
         let mut items = Vec::from_iter(COLUMNS.iter().enumerate().map(column));

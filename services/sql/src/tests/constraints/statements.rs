@@ -215,7 +215,15 @@ impl<'a> Round<'a> {
     }
 
     fn new_rows(&mut self, table: usize, count: usize) -> String {
-        let rows = (0..count).map(|_| format!("({})", literals(&self.new_row(table))));
+        let rows = (0..count).map(|_| {
+            let mut row = self.new_row(table);
+            if self.tables[table].generates_ids {
+                // Another session may be about to get the id after the greatest.
+                let next = self.rows[table].iter().filter_map(|it| Some(it[ID]? + 1)).max();
+                row[ID] = pick(self.random, &[None, None, next, row[ID]]);
+            }
+            format!("({})", literals(&row))
+        });
         Vec::from_iter(rows).join(", ")
     }
 
