@@ -145,7 +145,9 @@ sql runs four of sysbench's workloads on one table.
 
   --rows N            of the table                                      [100000]
   --shards N          that hold its rows; with 1, nothing is split      [16]
-  --statements KIND   prepared, or text as most drivers send them       [prepared]
+  --only LIST         of point, point-text, point-alone, update, update-alone, read-write,
+                      read-write-text, insert                           [all]
+  --galera yes|no     whether three nodes of Galera run beside MySQL    [yes]
   --cache MIB         of each server; 128 holds a tenth of 6000000 rows [512]
   --nodes N           of Underpin                                       [3]
   --connections N     spread over the nodes                             [32]

@@ -6,7 +6,6 @@ mod script;
 mod server;
 
 use crate::options::Queries as Options;
-use crate::sql::CACHE;
 use crate::{machine, run};
 use mysql::prelude::Queryable;
 use page::Outcome;
@@ -21,10 +20,6 @@ use underpin_e2e::wait;
 const MYSQL_SETTINGS: &str = "SET GLOBAL innodb_buffer_pool_size = 1073741824, \
     innodb_redo_log_capacity = 1073741824, sync_binlog = 0, innodb_flush_log_at_trx_commit = 0";
 
-/// With these, Underpin's configured caches have as much memory as MySQL's.
-const OTHER_CACHES: &str =
-    "block_cache_bytes = \"256 MiB\"\n[sql]\nrange_cache_bytes = \"256 MiB\"\n";
-
 /// Measures, and writes the tables. It fails at the end if a query has not got MySQL's answer.
 pub fn run(options: &Options) -> io::Result<()> {
     let folder = run::folder(&options.out, &options.name)?;
@@ -34,8 +29,8 @@ pub fn run(options: &Options) -> io::Result<()> {
     }
     let (mut started_nodes, mut started_mysql) = (None, None);
     let (port, processes) = options.underpin.clone().unwrap_or_else(|| {
-        let settings = format!("{CACHE}{OTHER_CACHES}");
-        let nodes = started_nodes.insert(SqlServers::start_with(options.nodes, &settings));
+        underpin_e2e::cluster::use_all_memory();
+        let nodes = started_nodes.insert(SqlServers::start(options.nodes));
         (nodes.ports.start, nodes.servers.ids())
     });
     let ours = Server { port, processes, is_mysql: false, options };

@@ -16,6 +16,7 @@ pub mod scale;
 mod shards;
 mod subject;
 pub mod sysbench;
+pub mod workloads;
 
 pub use client::{connect, execute, expect, insert};
 

@@ -1,6 +1,8 @@
 //! What the SQL benchmarks measure, as their command lines say.
 
 use super::large::Kind;
+use super::subject::CACHE_MIB;
+use super::workloads::Workload;
 use crate::options::{Timed, list, number, numbers, pairs};
 
 /// InnoDB rounds the size of its buffer pool up to this.
@@ -19,10 +21,12 @@ pub struct Sysbench {
     pub connections: usize,
     /// Those of Underpin.
     pub nodes: usize,
-    /// Whether the statements are sent as text, and not prepared.
-    pub as_text: bool,
-    /// The MiB that all caches of a server have together, if they need not hold the table.
-    pub cache_mib: Option<usize>,
+    /// The lines of the table.
+    pub only: Vec<Workload>,
+    /// Whether Galera runs too.
+    pub has_galera: bool,
+    /// The MiB that all caches of a server have together.
+    pub cache_mib: usize,
 }
 
 impl Sysbench {
@@ -35,24 +39,25 @@ impl Sysbench {
             shards: 16,
             connections: 32,
             nodes: 3,
-            as_text: false,
-            cache_mib: None,
+            only: Workload::ALL.into(),
+            has_galera: true,
+            cache_mib: CACHE_MIB,
         };
         for (flag, value) in pairs(words)? {
             match flag {
                 "--rows" => found.rows = number(flag, value)?,
                 "--nodes" => found.nodes = number(flag, value)?,
                 "--shards" => found.shards = number(flag, value)?,
-                "--cache" => found.cache_mib = Some(number(flag, value)?),
-                "--statements" if matches!(value, "prepared" | "text") => {
-                    found.as_text = value == "text";
-                }
-                "--statements" => return Err(format!("{flag} {value}: expected prepared or text")),
+                "--cache" => found.cache_mib = number(flag, value)?,
+                "--only" => found.only = list(flag, value, Workload::named)?,
+                "--galera" if matches!(value, "yes" | "no") => found.has_galera = value == "yes",
+                "--galera" => return Err(format!("{flag} {value}: expected yes or no")),
                 "--connections" => found.connections = number(flag, value)?,
                 _ => found.timed.take(flag, value)?,
             }
         }
-        if let Some(mib) = found.cache_mib.filter(|mib| !mib.is_multiple_of(POOL_STEP_MIB)) {
+        let mib = found.cache_mib;
+        if !mib.is_multiple_of(POOL_STEP_MIB) {
             return Err(format!("--cache {mib}: InnoDB needs a multiple of {POOL_STEP_MIB} MiB"));
         }
         match found.shards <= found.rows {

@@ -1,6 +1,5 @@
 //! The systems that are compared.
 
-use super::CACHE;
 use super::client::{connect, execute};
 use crate::machine;
 use crate::servers::galera::Galera;
@@ -13,6 +12,8 @@ use underpin_e2e::sql::SqlServers;
 
 /// The database that each subject has.
 pub const DATABASE: &str = "sbtest";
+/// The caches of each server, unless an option sets them.
+pub const CACHE_MIB: usize = 512;
 /// Underpin has written a commit's rows to their shards so long after its answer.
 const APPLIER_DELAY: Duration = Duration::from_secs(6);
 /// Underpin has begun to delete a version so long after it was replaced.
@@ -36,13 +37,13 @@ pub struct Subject {
     pub processes: Vec<u32>,
 }
 
-/// Underpin's nodes, three of Galera, and one MySQL.
+/// Underpin's nodes, one MySQL, and perhaps three nodes of Galera.
 pub struct Comparison {
     /// Underpin's nodes.
     pub ours: SqlServers,
-    /// The three systems, in that order.
-    pub subjects: [Subject; 3],
-    _peers: (Galera, MySql),
+    /// The systems, in that order.
+    pub subjects: Vec<Subject>,
+    _peers: (MySql, Option<Galera>),
 }
 
 impl System {
@@ -119,19 +120,19 @@ impl Subject {
 }
 
 impl Comparison {
-    /// Starts all servers. With `cache_mib`, the caches of each have so many MiB together.
-    pub fn start(nodes: u16, cache_mib: Option<usize>) -> io::Result<Comparison> {
-        let settings = cache_mib.map_or(CACHE.to_owned(), caches);
-        let (ours, galera, mysql) =
-            (SqlServers::start_with(nodes, &settings), Galera::start(), MySql::start(1));
-        let subjects =
-            [Subject::underpin(&ours)?, Subject::galera(&galera)?, Subject::mysql(&mysql)?];
-        if let Some(mib) = cache_mib {
-            let resize = format!("SET GLOBAL innodb_buffer_pool_size = {}", mib << 20);
+    /// Starts all servers. The caches of each have so many MiB together.
+    pub fn start(nodes: u16, cache_mib: usize, has_galera: bool) -> io::Result<Comparison> {
+        let settings = caches(cache_mib);
+        let (ours, mysql) = (SqlServers::start_with(nodes, &settings), MySql::start(1));
+        let galera = has_galera.then(Galera::start);
+        let mut subjects = vec![Subject::underpin(&ours)?, Subject::mysql(&mysql)?];
+        subjects.extend(galera.as_ref().map(Subject::galera).transpose()?);
+        if cache_mib != CACHE_MIB {
+            let resize = format!("SET GLOBAL innodb_buffer_pool_size = {}", cache_mib << 20);
             let mut ports = subjects[1..].iter().flat_map(|subject| &subject.ports);
             ports.try_for_each(|port| execute(&mut connect(*port), &resize))?;
         }
-        Ok(Comparison { ours, subjects, _peers: (galera, mysql) })
+        Ok(Comparison { ours, subjects, _peers: (mysql, galera) })
     }
 }
 
@@ -144,15 +145,16 @@ fn caches(mib: usize) -> String {
     )
 }
 
-/// Measures the three subjects, given by their places, in each round. They take turns at going first.
+/// Measures `count` subjects, given by their places, in each round. They take turns at going first.
 pub fn in_turns<T>(
     rounds: usize,
+    count: usize,
     mut measure: impl FnMut(usize) -> io::Result<T>,
 ) -> io::Result<Vec<Vec<T>>> {
     let round = |number: usize| -> io::Result<Vec<T>> {
-        let turns = (0..3).map(|turn| measure((number + turn) % 3));
+        let turns = (0..count).map(|turn| measure((number + turn) % count));
         let mut round = turns.collect::<io::Result<Vec<T>>>()?;
-        round.rotate_right(number % 3);
+        round.rotate_right(number % count);
         Ok(round)
     };
     (0..rounds).map(round).collect()
@@ -170,7 +172,7 @@ mod tests {
     #[test]
     fn each_subject_goes_first_once_and_keeps_its_place() {
         let mut order = Vec::new();
-        let rounds = in_turns(3, |who| {
+        let rounds = in_turns(3, 3, |who| {
             order.push(who);
             Ok(who)
         });

@@ -2,26 +2,16 @@
 
 use super::client::execute;
 use super::options::Sysbench as Options;
+use super::shards;
 use super::subject::{self, Comparison, DATABASE, Subject};
-use super::{CACHE, shards};
+use super::workloads::Workload;
 use crate::options::Timed;
 use crate::services::Rounds;
 use crate::{closed_loop, machine, run};
 use std::collections::BTreeMap;
 use std::io;
 use std::process::Command;
-use underpin_e2e::mysql::MySql;
 use underpin_e2e::sql::SqlServers;
-
-/// Each with whether it has only one client.
-const WORKLOADS: [(&str, bool); 6] = [
-    ("oltp_point_select", false),
-    ("oltp_point_select", true),
-    ("oltp_update_index", false),
-    ("oltp_update_index", true),
-    ("oltp_read_write", false),
-    ("oltp_insert", false),
-];
 
 #[derive(Clone, Copy)]
 struct Speed {
@@ -33,38 +23,44 @@ struct Speed {
 
 /// Measures, and writes the table.
 pub fn run(options: &Options) -> io::Result<()> {
-    let Options { timed, rows, shards: parts, connections, nodes, as_text, cache_mib } = options;
-    let (folder, comparison) =
-        (run::folder(&timed.out, &timed.name)?, Comparison::start(*nodes as u16, *cache_mib)?);
+    let Options { timed, rows, shards: parts, nodes, only, has_galera, cache_mib, .. } = options;
+    let folder = run::folder(&timed.out, &timed.name)?;
+    let comparison = Comparison::start(*nodes as u16, *cache_mib, *has_galera)?;
     let Comparison { ours, subjects, .. } = &comparison;
     load(ours, subjects, options)?;
-    let line = |(workload, is_alone): (&str, bool)| -> io::Result<String> {
-        let clients = if is_alone { 1 } else { *connections };
-        let turn = |who: usize| measure(&subjects[who], workload, clients, options);
-        let cells = cells(&subject::in_turns(timed.rounds, turn)?);
-        let line = format!("| `{workload}` | {clients} | {cells} |\n");
+    let line = |&workload: &Workload| -> io::Result<String> {
+        let turn = |who: usize| measure(&subjects[who], workload, options);
+        let cells = cells(&subject::in_turns(timed.rounds, subjects.len(), turn)?);
+        let form = if workload.as_text { "text" } else { "prepared" };
+        let (script, clients) = (workload.script, clients(workload, options));
+        let line = format!("| `{script}` | {form} | {clients} | {cells} |\n");
         eprint!("{line}");
         Ok(line)
     };
-    let lines: String = shards::expect_writes(ours, || WORKLOADS.into_iter().map(line).collect())?;
-    let (form, cache_mib) =
-        (if *as_text { "sent as text" } else { "prepared" }, cache_mib.unwrap_or(512));
+    let lines = || only.iter().map(line).collect::<io::Result<String>>();
+    let lines = match only.iter().any(|it| it.writes_everywhere()) {
+        true => shards::expect_writes(ours, lines)?,
+        false => lines()?,
+    };
+    let galera = match has_galera {
+        true => " Galera has three nodes, and its reads may be stale, which is its default.",
+        false => "",
+    };
     let page = format!(
         "# SQL\n\nsysbench, with its clients spread over the nodes, runs on one table of \
-         {rows} rows with uniform keys. Its statements are {form}. Underpin has {nodes} nodes and \
-         Galera three, and MySQL 8.4 is one server. Each node has {cache_mib} MiB of cache and has \
-         read every row before. All flush their \
-         logs at commit. Underpin and MySQL write a binlog. Galera's reads may be stale, which is \
-         its default.\n\nShards with equal parts of the table's rows in Underpin: {parts}. Shards \
+         {rows} rows with uniform keys. Nodes of Underpin: {nodes}. MySQL 8.4 is one \
+         server.{galera} Each node has {cache_mib} MiB of cache and has read every row before. All flush \
+         their logs at commit. Underpin and MySQL write a binlog.\n\nShards with equal parts of the \
+         table's rows in Underpin: {parts}. Shards \
          of SQL at the end, including those of the secondary index and the binlog: {}.\n\nCells \
          show transactions per second, as the median [lowest–highest] of {} rounds. The servers' \
          processor time for each transaction includes the work that they put off. The last column \
          is the part of it in Underpin's busiest thread.\n\n\
-         | workload | clients | Underpin | Galera | MySQL | to Galera | to MySQL | µs | µs over \
-         MySQL's | busiest thread, µs |\n|{}\n{lines}\n",
+         | workload | statements | clients | Underpin | MySQL | Galera | to MySQL | to Galera | µs \
+         | µs over MySQL's | busiest thread, µs |\n|{}\n{lines}\n",
         shards::list(ours)?.len(),
         timed.rounds,
-        " --- |".repeat(10)
+        " --- |".repeat(11)
     );
     run::publish(&folder, page)
 }
@@ -73,13 +69,12 @@ pub fn run(options: &Options) -> io::Result<()> {
 pub fn headline(timed: &Timed) -> io::Result<Rounds> {
     let options =
         Options { timed: timed.clone(), ..Options::parse(&[]).map_err(io::Error::other)? };
-    let (nodes, mysql) = (SqlServers::start_with(options.nodes as u16, CACHE), MySql::start(1));
-    let subjects = [Subject::underpin(&nodes)?, Subject::mysql(&mysql)?];
-    load(&nodes, &subjects, &options)?;
-    subjects.iter().for_each(Subject::settle);
+    let comparison = Comparison::start(options.nodes as u16, options.cache_mib, false)?;
+    let Comparison { ours, subjects, .. } = &comparison;
+    load(ours, subjects, &options)?;
     closed_loop::in_turns(timed.rounds, |ours| {
         let subject = &subjects[usize::from(!ours)];
-        let speed = measure(subject, "oltp_read_write", options.connections, &options)?;
+        let speed = measure(subject, Workload::READ_WRITE, &options)?;
         Ok(speed.transactions_per_second)
     })
 }
@@ -87,11 +82,18 @@ pub fn headline(timed: &Timed) -> io::Result<Rounds> {
 /// Splits Underpin's shards, fills the table in each subject, and warms the caches.
 fn load(ours: &SqlServers, subjects: &[Subject], options: &Options) -> io::Result<()> {
     shards::split(ours, &borders(options));
-    subjects.iter().try_for_each(|subject| {
-        output(sysbench("oltp_read_write", &subject.ports[..1], options).arg("prepare"))?;
+    // Point selects never read the secondary index.
+    let only_reads = !options.only.iter().any(|it| it.writes());
+    for subject in subjects {
+        let mut prepare = sysbench(Workload::READ_WRITE, &subject.ports[..1], options);
+        output(prepare.args(only_reads.then_some("--create_secondary=off")).arg("prepare"))?;
         subject.catch_up()?;
-        warm(subject, options.rows)
-    })
+    }
+    for subject in subjects {
+        subject.settle();
+        warm(subject, options.rows)?;
+    }
+    Ok(())
 }
 
 /// The keys that divide the rows evenly, and part them from the index and from all other data.
@@ -117,27 +119,31 @@ fn warm(subject: &Subject, rows: usize) -> io::Result<()> {
 }
 
 fn cells(rounds: &[Vec<Speed>]) -> String {
+    let count = rounds.first().map_or(0, Vec::len);
     let spread = |of: &dyn Fn(&[Speed]) -> f64| subject::spread(rounds, of);
     let rate = |round: &[Speed], who: usize| round[who].transactions_per_second;
-    let rates = [0, 1, 2].map(|who| format!("{:.0}", spread(&|it| rate(it, who))));
-    let ratios = [1, 2].map(|who| spread(&|it| rate(it, 0) / rate(it, who)).to_string());
-    let costs = [0, 1, 2].map(|who| format!("{:.0}", spread(&|it| it[who].server_us).median));
+    let cell = |who, of: &dyn Fn(usize) -> String| if who < count { of(who) } else { "–".into() };
+    let rates = [0, 1, 2].map(|it| cell(it, &|who| format!("{:.0}", spread(&|it| rate(it, who)))));
+    let ratio = |who| spread(&|it| rate(it, 0) / rate(it, who)).to_string();
+    let ratios = [1, 2].map(|who| cell(who, &ratio));
+    let costs = (0..count).map(|who| format!("{:.0}", spread(&|it| it[who].server_us).median));
     let (over, thread) =
-        (spread(&|it| it[0].server_us / it[2].server_us), spread(&|it| it[0].thread_us));
-    let (rates, ratios, costs) = (rates.join(" | "), ratios.join(" | "), costs.join(", "));
+        (spread(&|it| it[0].server_us / it[1].server_us), spread(&|it| it[0].thread_us));
+    let (rates, ratios) = (rates.join(" | "), ratios.join(" | "));
+    let costs = Vec::from_iter(costs).join(", ");
     format!("{rates} | {ratios} | {costs} | {over} | {:.0}", thread.median)
+}
+
+fn clients(workload: Workload, options: &Options) -> usize {
+    if workload.is_alone { 1 } else { options.connections }
 }
 
 /// Runs a workload for a second to warm the caches, and then for the measured time. The work that
 /// the first second has put off is counted too.
-fn measure(
-    subject: &Subject,
-    workload: &str,
-    clients: usize,
-    options: &Options,
-) -> io::Result<Speed> {
+fn measure(subject: &Subject, workload: Workload, options: &Options) -> io::Result<Speed> {
     let run = |seconds: usize| {
-        let limits = [format!("--threads={clients}"), format!("--time={seconds}")];
+        let limits =
+            [format!("--threads={}", clients(workload, options)), format!("--time={seconds}")];
         output(sysbench(workload, &subject.ports, options).args(limits).arg("run"))
     };
     run(1)?;
@@ -145,7 +151,9 @@ fn measure(
         || BTreeMap::from_iter(subject.processes.iter().flat_map(|it| machine::cpu_by_thread(*it)));
     let (before, threads_before) = (machine::cpu_seconds(&subject.processes), threads());
     let report = run(options.timed.seconds)?;
-    subject.settle();
+    if workload.writes() {
+        subject.settle();
+    }
     let cpu = machine::cpu_seconds(&subject.processes) - before;
     let used = threads()
         .into_iter()
@@ -166,13 +174,18 @@ fn transactions(report: &str) -> Option<(f64, f64)> {
     Some((words.next()?.parse().ok()?, words.next()?.strip_prefix('(')?.parse().ok()?))
 }
 
-fn sysbench(workload: &str, ports: &[u16], options: &Options) -> Command {
+fn sysbench(workload: Workload, ports: &[u16], options: &Options) -> Command {
     let ports = Vec::from_iter(ports.iter().map(u16::to_string)).join(",");
     let mut command = Command::new("sysbench");
-    command.args([workload, "--mysql-host=127.0.0.1", "--mysql-user=root", "--rand-type=uniform"]);
+    command.args([
+        workload.script,
+        "--mysql-host=127.0.0.1",
+        "--mysql-user=root",
+        "--rand-type=uniform",
+    ]);
     command.args([format!("--mysql-port={ports}"), format!("--mysql-db={DATABASE}")]);
     command.args(["--tables=1", &format!("--table-size={}", options.rows)]);
-    command.args(options.as_text.then_some("--db-ps-mode=disable"));
+    command.args(workload.as_text.then_some("--db-ps-mode=disable"));
     command
 }
 

@@ -27,7 +27,8 @@ const CONDITIONS: &str = include_str!("conditions.sql");
 /// Measures, checks every subject, and writes the table. It fails at the end if a check has failed.
 pub fn run(options: &Options) -> io::Result<()> {
     let timed = &options.timed;
-    let (folder, comparison) = (run::folder(&timed.out, &timed.name)?, Comparison::start(3, None)?);
+    let (folder, comparison) =
+        (run::folder(&timed.out, &timed.name)?, Comparison::start(3, subject::CACHE_MIB, true)?);
     let (subjects, counts) = (&comparison.subjects, <[Counts; 3]>::default());
     let size = Size::new(options.warehouses as u64, options.size as u64);
     for subject in subjects {
@@ -36,7 +37,7 @@ pub fn run(options: &Options) -> io::Result<()> {
         eprintln!("{} is loaded: ports {:?}", subject.system.name(), subject.ports);
     }
     subjects.iter().for_each(|subject| machine::wait_until_idle(&subject.processes));
-    let rounds = subject::in_turns(timed.rounds, |who| {
+    let rounds = subject::in_turns(timed.rounds, subjects.len(), |who| {
         let subject = &subjects[who];
         turn(subject, &counts[who], size, options).map_err(|error| subject.blame(error))
     })?;
