@@ -14,6 +14,7 @@ mod load;
 mod sql;
 mod stage;
 
+use self::sql::statements;
 use callgrind::Profile;
 use load::{CASES, REQUESTS};
 use std::process::ExitCode;
@@ -38,7 +39,8 @@ struct Options {
 }
 
 fn parse(words: &[String]) -> Result<Options, String> {
-    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain([sql::CASE]));
+    let of_sql = [sql::CASE].into_iter().chain(statements::CASES.map(|(name, _)| name));
+    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain(of_sql));
     let mut options = Options { cases: names.clone(), functions: 0, keep: false, run: None };
     let mut words = words.iter();
     let case = |word: Option<&String>| {
@@ -97,6 +99,9 @@ fn count(options: &Options) -> Result<ExitCode, String> {
 fn run(name: &str) -> (u64, u64) {
     if let Some(case) = CASES.into_iter().find(|case| case.name == name) {
         return (REQUESTS, load::run(case));
+    }
+    if let Some(case) = statements::CASES.into_iter().find(|(own, _)| *own == name) {
+        return (statements::RUNS, statements::run(case));
     }
     let sql::Costs { synced_rounds, entries, syncs, messages, calls, keys, allocations } =
         sql::run(4, 0);

@@ -6,6 +6,7 @@ mod client;
 #[cfg(test)]
 mod large;
 mod nodes;
+pub mod statements;
 
 use crate::allocations;
 use crate::cluster::{NODES, Totals};
