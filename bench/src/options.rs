@@ -149,6 +149,7 @@ sql runs four of sysbench's workloads on one table.
                       read-write-text, insert                           [all]
   --galera yes|no     whether three nodes of Galera run beside MySQL    [yes]
   --cache MIB         of each server; 128 holds a tenth of 6000000 rows [512]
+  --row-cache MIB     the part of that in sql.row_cache_bytes           [a third]
   --nodes N           of Underpin                                       [3]
   --connections N     spread over the nodes                             [32]
   --seconds N         measured seconds of each turn                     [10]

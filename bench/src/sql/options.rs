@@ -1,7 +1,7 @@
 //! What the SQL benchmarks measure, as their command lines say.
 
 use super::large::Kind;
-use super::subject::CACHE_MIB;
+use super::subject::{CACHES, Caches};
 use super::workloads::Workload;
 use crate::options::{Timed, list, number, numbers, pairs};
 
@@ -25,8 +25,8 @@ pub struct Sysbench {
     pub only: Vec<Workload>,
     /// Whether Galera runs too.
     pub has_galera: bool,
-    /// The MiB that all caches of a server have together.
-    pub cache_mib: usize,
+    /// Those of each server.
+    pub caches: Caches,
 }
 
 impl Sysbench {
@@ -41,14 +41,15 @@ impl Sysbench {
             nodes: 3,
             only: Workload::ALL.into(),
             has_galera: true,
-            cache_mib: CACHE_MIB,
+            caches: CACHES,
         };
         for (flag, value) in pairs(words)? {
             match flag {
                 "--rows" => found.rows = number(flag, value)?,
                 "--nodes" => found.nodes = number(flag, value)?,
                 "--shards" => found.shards = number(flag, value)?,
-                "--cache" => found.cache_mib = number(flag, value)?,
+                "--cache" => found.caches.mib = number(flag, value)?,
+                "--row-cache" => found.caches.rows_mib = Some(number(flag, value)?),
                 "--only" => found.only = list(flag, value, Workload::named)?,
                 "--galera" if matches!(value, "yes" | "no") => found.has_galera = value == "yes",
                 "--galera" => return Err(format!("{flag} {value}: expected yes or no")),
@@ -56,7 +57,10 @@ impl Sysbench {
                 _ => found.timed.take(flag, value)?,
             }
         }
-        let mib = found.cache_mib;
+        let Caches { mib, rows_mib } = found.caches;
+        if let Some(rows_mib) = rows_mib.filter(|it| *it >= mib) {
+            return Err(format!("--row-cache {rows_mib}: expected less than the {mib} of --cache"));
+        }
         if !mib.is_multiple_of(POOL_STEP_MIB) {
             return Err(format!("--cache {mib}: InnoDB needs a multiple of {POOL_STEP_MIB} MiB"));
         }

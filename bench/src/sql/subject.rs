@@ -13,7 +13,7 @@ use underpin_e2e::sql::SqlServers;
 /// The database that each subject has.
 pub const DATABASE: &str = "sbtest";
 /// The caches of each server, unless an option sets them.
-pub const CACHE_MIB: usize = 512;
+pub const CACHES: Caches = Caches { mib: 512, rows_mib: None };
 /// Underpin has written a commit's rows to their shards so long after its answer.
 const APPLIER_DELAY: Duration = Duration::from_secs(6);
 /// Underpin has begun to delete a version so long after it was replaced.
@@ -25,6 +25,15 @@ pub enum System {
     Underpin,
     Galera,
     MySql,
+}
+
+/// The sizes of a server's caches.
+#[derive(Clone, Copy, Debug)]
+pub struct Caches {
+    /// Of all together.
+    pub mib: usize,
+    /// The part of that in Underpin's `sql.row_cache_bytes`, unless it is a third, as by default.
+    pub rows_mib: Option<usize>,
 }
 
 /// One running system.
@@ -120,15 +129,15 @@ impl Subject {
 }
 
 impl Comparison {
-    /// Starts all servers. The caches of each have so many MiB together.
-    pub fn start(nodes: u16, cache_mib: usize, has_galera: bool) -> io::Result<Comparison> {
-        let settings = caches(cache_mib);
+    /// Starts all servers.
+    pub fn start(nodes: u16, caches: Caches, has_galera: bool) -> io::Result<Comparison> {
+        let settings = caches.settings();
         let (ours, mysql) = (SqlServers::start_with(nodes, &settings), MySql::start(1));
         let galera = has_galera.then(Galera::start);
         let mut subjects = vec![Subject::underpin(&ours)?, Subject::mysql(&mysql)?];
         subjects.extend(galera.as_ref().map(Subject::galera).transpose()?);
-        if cache_mib != CACHE_MIB {
-            let resize = format!("SET GLOBAL innodb_buffer_pool_size = {}", cache_mib << 20);
+        if caches.mib != CACHES.mib {
+            let resize = format!("SET GLOBAL innodb_buffer_pool_size = {}", caches.mib << 20);
             let mut ports = subjects[1..].iter().flat_map(|subject| &subject.ports);
             ports.try_for_each(|port| execute(&mut connect(*port), &resize))?;
         }
@@ -136,13 +145,17 @@ impl Comparison {
     }
 }
 
-/// Underpin's settings for so many MiB of caches, in the proportions of its defaults.
-fn caches(mib: usize) -> String {
-    let (rows, blocks) = ((mib << 20) / 3, (mib << 20) / 6);
-    format!(
-        "\n[storage]\nrow_cache_bytes = {rows}\nblock_cache_bytes = {blocks}\n\
-         [sql]\nrow_cache_bytes = {rows}\nrange_cache_bytes = {blocks}\n"
-    )
+impl Caches {
+    /// Underpin's settings. Its other three caches share the rest in the proportions of their defaults.
+    fn settings(self) -> String {
+        let rows = self.rows_mib.map_or((self.mib << 20) / 3, |mib| mib << 20);
+        let quarter = ((self.mib << 20) - rows) / 4;
+        format!(
+            "\n[storage]\nrow_cache_bytes = {}\nblock_cache_bytes = {quarter}\n\
+             [sql]\nrow_cache_bytes = {rows}\nrange_cache_bytes = {quarter}\n",
+            2 * quarter
+        )
+    }
 }
 
 /// Measures `count` subjects, given by their places, in each round. They take turns at going first.

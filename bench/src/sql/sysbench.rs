@@ -23,9 +23,9 @@ struct Speed {
 
 /// Measures, and writes the table.
 pub fn run(options: &Options) -> io::Result<()> {
-    let Options { timed, rows, shards: parts, nodes, only, has_galera, cache_mib, .. } = options;
+    let Options { timed, rows, shards: parts, nodes, only, has_galera, caches, .. } = options;
     let folder = run::folder(&timed.out, &timed.name)?;
-    let comparison = Comparison::start(*nodes as u16, *cache_mib, *has_galera)?;
+    let comparison = Comparison::start(*nodes as u16, *caches, *has_galera)?;
     let Comparison { ours, subjects, .. } = &comparison;
     load(ours, subjects, options)?;
     let line = |&workload: &Workload| -> io::Result<String> {
@@ -46,10 +46,13 @@ pub fn run(options: &Options) -> io::Result<()> {
         true => " Galera has three nodes, and its reads may be stale, which is its default.",
         false => "",
     };
+    let rows_part = caches.rows_mib.map_or_else(String::new, |mib| {
+        format!(", of which Underpin gives {mib} MiB to `sql.row_cache_bytes`,")
+    });
     let page = format!(
         "# SQL\n\nsysbench, with its clients spread over the nodes, runs on one table of \
          {rows} rows with uniform keys. Nodes of Underpin: {nodes}. MySQL 8.4 is one \
-         server.{galera} Each node has {cache_mib} MiB of cache and has read every row before. All flush \
+         server.{galera} Each node has {} MiB of cache{rows_part} and has read every row before. All flush \
          their logs at commit. Underpin and MySQL write a binlog.\n\nShards with equal parts of the \
          table's rows in Underpin: {parts}. Shards \
          of SQL at the end, including those of the secondary index and the binlog: {}.\n\nCells \
@@ -58,6 +61,7 @@ pub fn run(options: &Options) -> io::Result<()> {
          is the part of it in Underpin's busiest thread.\n\n\
          | workload | statements | clients | Underpin | MySQL | Galera | to MySQL | to Galera | µs \
          | µs over MySQL's | busiest thread, µs |\n|{}\n{lines}\n",
+        caches.mib,
         shards::list(ours)?.len(),
         timed.rounds,
         " --- |".repeat(11)
@@ -69,7 +73,7 @@ pub fn run(options: &Options) -> io::Result<()> {
 pub fn headline(timed: &Timed) -> io::Result<Rounds> {
     let options =
         Options { timed: timed.clone(), ..Options::parse(&[]).map_err(io::Error::other)? };
-    let comparison = Comparison::start(options.nodes as u16, options.cache_mib, false)?;
+    let comparison = Comparison::start(options.nodes as u16, options.caches, false)?;
     let Comparison { ours, subjects, .. } = &comparison;
     load(ours, subjects, &options)?;
     closed_loop::in_turns(timed.rounds, |ours| {

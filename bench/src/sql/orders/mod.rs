@@ -28,7 +28,7 @@ const CONDITIONS: &str = include_str!("conditions.sql");
 pub fn run(options: &Options) -> io::Result<()> {
     let timed = &options.timed;
     let (folder, comparison) =
-        (run::folder(&timed.out, &timed.name)?, Comparison::start(3, subject::CACHE_MIB, true)?);
+        (run::folder(&timed.out, &timed.name)?, Comparison::start(3, subject::CACHES, true)?);
     let (subjects, counts) = (&comparison.subjects, <[Counts; 3]>::default());
     let size = Size::new(options.warehouses as u64, options.size as u64);
     for subject in subjects {
