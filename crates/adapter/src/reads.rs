@@ -155,7 +155,9 @@ pub async fn position(
 ) -> Result<Position, Error> {
     let Some(bucket) = find(&link, &bucket, timeout).await? else { return Ok(Position::default()) };
     let keys = Watched::Prefix(covering_prefix(&keys));
-    let seen = ask(&link, Watch { bucket, keys, after: None, wait_ms: 0 }, timeout).await?;
+    let seen =
+        ask(&link, Watch { bucket, keys, after: None, wait_ms: 0, is_brief: false }, timeout)
+            .await?;
     Ok(position_of(seen.version))
 }
 
@@ -174,7 +176,7 @@ pub async fn changes(
     // If the bucket was created after the watch began, the node reports that changes were missed.
     let (keys, after) = (Watched::Prefix(prefix), Some(version_of(bucket, &after)));
     let wait_ms = wait.as_millis() as u64;
-    let seen = ask(&link, Watch { bucket, keys, after, wait_ms }, timeout).await?;
+    let seen = ask(&link, Watch { bucket, keys, after, wait_ms, is_brief: false }, timeout).await?;
     let changes = seen.changes.into_iter().map(change).collect();
     Ok(Changes { changes, missed: seen.read_again, position: position_of(seen.version) })
 }
@@ -200,7 +202,7 @@ async fn ask(link: &Link, watch: Watch, timeout: Duration) -> Result<Seen, Error
     }
 }
 
-fn change(KeyChange { key, version, row }: KeyChange) -> Change {
+fn change(KeyChange { key, version, row, .. }: KeyChange) -> Change {
     let row = row.and_then(|row| Row::decode(row).ok()).filter(|row| row.kind == Kind::String);
     Change { key, version: Version(version), value: row.map(|row| row.value) }
 }

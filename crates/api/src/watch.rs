@@ -68,6 +68,8 @@ pub struct Watch {
     pub after: Option<Version>,
     /// How long to wait for one, in milliseconds.
     pub wait_ms: u64,
+    /// Whether the length of a large string will do for its value. From cluster version 0.4 on.
+    pub is_brief: bool,
 }
 
 /// Which keys are watched.
@@ -108,8 +110,10 @@ pub struct KeyChange {
     pub key: Key,
     /// The version that it got; for one that is gone, the version at which it went.
     pub version: u64,
-    /// Its row, as `state::keyspace::row` reads it; `None`: it is gone.
+    /// Its row, as `state::keyspace::row` reads it; `None`: it is gone, or omitted.
     pub row: Option<Bytes>,
+    /// The length of a large string whose row a brief watch leaves out.
+    pub omitted_bytes: Option<u32>,
 }
 
 impl Watch {
@@ -117,7 +121,7 @@ impl Watch {
     pub fn encode(&self, out: &mut Writer) {
         let (Watched::Key(name) | Watched::Prefix(name)) = &self.keys;
         out.u16(self.bucket.0);
-        out.bool(matches!(self.keys, Watched::Prefix(_)));
+        out.u8(u8::from(matches!(self.keys, Watched::Prefix(_))) | u8::from(self.is_brief) << 1);
         out.blob(name);
         out.option(self.after.as_ref().map(Version::number), Writer::u64);
         out.u32(self.wait_ms as u32);
@@ -126,9 +130,13 @@ impl Watch {
     /// Reads what `encode` wrote.
     pub fn decode(reader: &mut Reader) -> Result<Watch, DecodeError> {
         let bucket = Bucket(reader.u16()?);
-        let keys = if reader.bool()? { Watched::Prefix } else { Watched::Key };
+        let (is_prefix, is_brief) = match reader.u8()? {
+            flags @ 0..4 => (flags & 1 != 0, flags & 2 != 0),
+            seen => return Err(DecodeError::unknown("flag", seen)),
+        };
+        let keys = if is_prefix { Watched::Prefix } else { Watched::Key };
         let (keys, after) = (keys(reader.blob()?), reader.option(Reader::u64)?.map(Version::One));
-        Ok(Watch { bucket, keys, after, wait_ms: reader.u32()?.into() })
+        Ok(Watch { bucket, keys, after, wait_ms: reader.u32()?.into(), is_brief })
     }
 }
 
@@ -146,7 +154,13 @@ impl Seen {
         for change in &self.changes {
             out.blob(&change.key);
             out.u64(change.version);
-            out.option(change.row.as_ref(), |out, row| out.blob(row));
+            match change.omitted_bytes {
+                None => out.option(change.row.as_ref(), |out, row| out.blob(row)),
+                Some(bytes) => {
+                    out.u8(2);
+                    out.u32(bytes);
+                }
+            }
         }
     }
 
@@ -156,7 +170,13 @@ impl Seen {
         let count = reader.count(10)?;
         let change = |_| {
             let (key, version) = (reader.blob()?, reader.u64()?);
-            Ok(KeyChange { key, version, row: reader.option(Reader::blob)? })
+            let (row, omitted_bytes) = match reader.u8()? {
+                0 => (None, None),
+                1 => (Some(reader.blob()?), None),
+                2 => (None, Some(reader.u32()?)),
+                seen => return Err(DecodeError::unknown("flag", seen)),
+            };
+            Ok(KeyChange { key, version, row, omitted_bytes })
         };
         let changes = (0..count).map(change).collect::<Result<_, DecodeError>>()?;
         Ok(Seen { changes, version, read_again })

@@ -206,7 +206,7 @@ impl Guard {
 /// a key where none can be.
 pub(crate) fn sleep(ms: u64) -> Call {
     let (bucket, keys) = (state::keyspace::channel::BUCKET, Watched::Key(Bytes::new()));
-    Call::Watch(Box::new(Watch { bucket, keys, after: None, wait_ms: ms }))
+    Call::Watch(Box::new(Watch { bucket, keys, after: None, wait_ms: ms, is_brief: false }))
 }
 
 fn only_default() -> BTreeMap<Bytes, Arc<User>> {

@@ -18,6 +18,7 @@
 //! | [`secrets`] | seals the secrets that a service must store |
 //! | `users` | logins by a challenge or an access key, and changes of users |
 //! | `audit` | what a service tells its node about logins, and for the audit log |
+//! | `mysql_hash` | the hashes of passwords that come from a MySQL server |
 //! | `verifier` | the checks of SCRAM and of MySQL's two password methods |
 //! | [`resources`] | the compute pool, the memory budget and supervised tasks |
 //! | [`http`] | runs HTTP requests within those limits |
@@ -41,6 +42,7 @@ pub mod extract;
 mod hooks;
 pub mod http;
 pub mod metrics;
+mod mysql_hash;
 pub mod paused;
 pub mod proxy;
 pub mod quota;
@@ -59,6 +61,7 @@ pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
 pub use hooks::{Hooks, Objection, Probe, Probed};
+pub use mysql_hash::MysqlHash;
 pub use resources;
 pub use role::Role;
 pub use scram::{SCRAM_ITERATIONS, Scram, ScramCredential};
@@ -66,7 +69,7 @@ pub use service::{
     Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
     StreamHandler, Tab,
 };
-pub use users::{AccessKey, ScramChange, User, UserChange, UserError, Users};
+pub use users::{AccessKey, KeptPassword, ScramChange, User, UserChange, UserError, Users};
 pub use verifier::{Verifier, Verifiers};
 
 /// The typed database and calls between nodes, and the RESP client for [`Context::redis`].

@@ -1,7 +1,7 @@
 //! The cluster's users, for services that check proofs themselves or manage accounts.
 
 use crate::quota::{Exceeded, Seat};
-use crate::{Caller, Connection, Denied, Scram, ScramCredential, Verifiers};
+use crate::{Caller, Connection, Denied, MysqlHash, Scram, ScramCredential, Verifiers};
 use base::Bytes;
 use handle::Later;
 use std::fmt;
@@ -121,13 +121,26 @@ pub enum ScramChange {
     Remove(Scram),
 }
 
+/// Which of a user's passwords stays in a change of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeptPassword {
+    /// The one that was set last.
+    Newest,
+    /// The one before that, if there is one.
+    Previous,
+}
+
 /// A change of a user. All of it takes effect at once, in the order of the fields.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct UserChange {
     /// Enables or disables it. A new user is disabled.
     pub enabled: Option<bool>,
+    /// Removes all its passwords but this one, which `password` and `mysql_hash` do not replace.
+    pub kept_password: Option<KeptPassword>,
     /// Replaces all its passwords. An empty one means that it needs none.
     pub password: Option<Bytes>,
+    /// The same with a password of which only this hash is known. From cluster version 0.4 on.
+    pub mysql_hash: Option<MysqlHash>,
     /// Sets or removes a SCRAM credential.
     pub scram: Option<ScramChange>,
     /// Gives it `+@all ~*`, or takes away all its commands and keys.

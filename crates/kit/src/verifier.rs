@@ -2,6 +2,7 @@
 //!
 //! They are derived when a password is set.
 
+use crate::MysqlHash;
 use crate::scram::{SCRAM_ITERATIONS, Scram, ScramCredential};
 use base::base64;
 use ring::digest;
@@ -36,6 +37,8 @@ pub struct Verifiers {
     pub passwords: Vec<Verifier>,
     /// Those that were set without a password. Each replaces the passwords in its mechanism.
     pub credentials: Vec<ScramCredential>,
+    /// The passwords of which only MySQL's hash is known.
+    pub mysql_hashes: Vec<MysqlHash>,
     /// Whether the user needs no password on this connection. Skip the proof then, if the protocol
     /// allows that. MySQL's checks accept anything; SCRAM cannot, as the server must sign too.
     pub open: bool,
@@ -75,6 +78,7 @@ impl Verifiers {
     pub fn check_mysql_native(&self, nonce: &[u8], response: &[u8]) -> bool {
         let sha1 = &digest::SHA1_FOR_LEGACY_USE_ONLY;
         self.open
+            || self.mysql_hashes.iter().any(|hash| hash.check_native(nonce, response))
             || self.passwords.iter().any(|Verifier { mysql_native: stored, .. }| {
                 let mask = digest::digest(sha1, &[nonce, stored].concat());
                 unmasks_to(sha1, response, mask.as_ref(), stored)
@@ -170,6 +174,7 @@ mod tests {
             salt,
             passwords,
             credentials: Vec::new(),
+            mysql_hashes: Vec::new(),
             open: false,
             incomplete: false,
             incarnation: 0,

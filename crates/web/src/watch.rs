@@ -85,7 +85,13 @@ fn asked(query: &BTreeMap<String, String>) -> Result<Watch, WatchError> {
     }
     let (bucket, wait_ms) = (Bucket(bucket), wait_s * 1_000);
     let version = |text: &String| text.parse().map_err(|why| wrong(format!("after={text}: {why}")));
-    Ok(Watch { bucket, keys, after: query.get("after").map(version).transpose()?, wait_ms })
+    Ok(Watch {
+        bucket,
+        keys,
+        after: query.get("after").map(version).transpose()?,
+        wait_ms,
+        is_brief: false,
+    })
 }
 
 async fn watch(

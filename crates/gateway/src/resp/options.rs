@@ -18,7 +18,7 @@ pub struct Options {
     pub policy: Policy,
     /// How large requests may be. Default: 64 MiB.
     pub limits: Limits,
-    /// Bytes of one word of a request, unless it is a whole key, for RESTORE. Default: 4 MiB.
+    /// Bytes of one word of a request, unless it is a whole key, for RESTORE. Default: 16 MiB.
     pub value_bytes_max: usize,
     /// How long a request may take, after which it is answered with what is known then.
     /// Default: 10 s, longer than an election and shorter than most clients' patience.
@@ -83,7 +83,7 @@ impl Default for Options {
                 arg_bytes_max: Limits::default().request_bytes_max,
                 ..Limits::default()
             },
-            value_bytes_max: base::key::VALUE_BYTES_MAX,
+            value_bytes_max: state::keyspace::sharded::STRING_BYTES_MAX,
             deadline: Duration::from_secs(10),
             output_bytes_max: 1 << 20,
             keys_bytes_max: 64 << 20,

@@ -157,6 +157,7 @@ impl Shared {
             salt,
             passwords,
             credentials: seals.iter().filter_map(|it| seal::credential(it)).collect(),
+            mysql_hashes: seals.iter().filter_map(|it| seal::mysql_hash(it)).collect(),
             open,
             incomplete,
             incarnation: user.map_or(0, |user| user.incarnation),
@@ -290,10 +291,10 @@ impl kit::Users for NodeUsers {
 
 /// Whether a change gives its user nothing: it sets a password, or chooses default roles.
 fn is_personal(change: &UserChange) -> bool {
-    let UserChange { password, revoke, grant, .. } = change.clone();
+    let UserChange { kept_password, password, revoke, grant, .. } = change.clone();
     password.as_ref().is_none_or(|password| !password.is_empty())
         && revoke.iter().chain(&grant).all(|rule| rule.starts_with(DEFAULT_ROLE))
-        && *change == UserChange { password, revoke, grant, ..UserChange::default() }
+        && *change == UserChange { kept_password, password, revoke, grant, ..UserChange::default() }
 }
 
 /// A user's quota of connections in the form of a pattern, from which SQL's catalogs read it.
@@ -331,10 +332,23 @@ fn scram_rules(change: ScramChange, seals: &[Bytes]) -> Vec<Bytes> {
 fn rules(change: UserChange, seals: &[Bytes]) -> Vec<Bytes> {
     let mut rules: Vec<Bytes> = Vec::new();
     rules.extend(change.enabled.map(|on| if on { "on".into() } else { "off".into() }));
+    let rule = |sign: &[u8], rest: &Bytes| Bytes::from([sign, rest].concat());
+    let kept = change.kept_password.and_then(|which| match which {
+        kit::KeptPassword::Newest => seals.last(),
+        kit::KeptPassword::Previous => seals.iter().nth_back(1),
+    });
+    if let Some(kept) = kept {
+        // Removing it first fails if this node's view is outdated, so it is not brought back.
+        rules.extend([rule(b"!", kept), "resetpass".into(), rule(b"#", kept)]);
+    }
+    let reset = || kept.is_none().then(|| Bytes::from("resetpass")).into_iter();
     match change.password {
         Some(password) if password.is_empty() => rules.push("nopass".into()),
-        Some(password) => rules.extend(["resetpass".into(), [b">", &password[..]].concat().into()]),
+        Some(password) => rules.extend(reset().chain([rule(b">", &password)])),
         None => {}
+    }
+    if let Some(hash) = &change.mysql_hash {
+        rules.extend(reset().chain([rule(b"#", &seal::of_mysql_hash(hash))]));
     }
     rules.extend(change.scram.into_iter().flat_map(|change| scram_rules(change, seals)));
     let words: &[&'static str] = match change.administrator {

@@ -7,11 +7,11 @@
 //! What is hashed is the password's SHA-256 in hexadecimal, since that is all that Redis' `#hash` tells of
 //! one. The verifiers for SCRAM and MySQL need the password itself, so such a seal has none.
 //!
-//! A SCRAM credential that Kafka's admin clients set takes the place of the verifiers. The password is
-//! unknown then, so the hash before it is random.
+//! A SCRAM credential that Kafka's admin clients set, or a hash from MySQL, takes the place of the verifiers.
+//! The password is unknown then, so the hash before it is random.
 
 use base::{Bytes, base64};
-use kit::{ScramCredential, Verifier};
+use kit::{MysqlHash, ScramCredential, Verifier};
 use ring::{digest, pbkdf2, rand};
 use state::users::split_verifiers;
 use std::num::NonZeroU32;
@@ -45,8 +45,28 @@ fn seal(digest: &[u8]) -> Bytes {
 
 /// The seal of a SCRAM credential.
 pub fn of_credential(credential: &ScramCredential) -> Bytes {
+    without_password(&credential.encode())
+}
+
+/// The seal of a hash from MySQL.
+pub fn of_mysql_hash(hash: &MysqlHash) -> Bytes {
+    without_password(&hash.encode())
+}
+
+fn without_password(verifier: &str) -> Bytes {
     let (salt, hash) = (base64::encode(&random::<16>()), base64::encode(&random::<32>()));
-    format!("pbkdf2:{ROUNDS}:{salt}:{hash}:{}", credential.encode()).into()
+    format!("pbkdf2:{ROUNDS}:{salt}:{hash}:{verifier}").into()
+}
+
+/// The hash from MySQL, if the seal is one.
+pub fn mysql_hash(seal: &[u8]) -> Option<MysqlHash> {
+    MysqlHash::decode(str::from_utf8(split_verifiers(seal).1).ok()?)
+}
+
+/// Whether a seal that was made without its password is of this one.
+fn was_made_for(seal: &[u8], password: &[u8]) -> bool {
+    credential(seal).is_some_and(|it| it.is_of(password))
+        || mysql_hash(seal).is_some_and(|it| it.is_of(password))
 }
 
 /// The SCRAM credential, if the seal is one.
@@ -56,7 +76,7 @@ pub fn credential(seal: &[u8]) -> Option<ScramCredential> {
 
 /// The seal that this password has.
 pub fn prove(seals: &[Bytes], password: &[u8]) -> Option<Bytes> {
-    let is_its_own = |seal: &&Bytes| credential(seal).is_some_and(|it| it.is_of(password));
+    let is_its_own = |seal: &&Bytes| was_made_for(seal, password);
     find(seals, &digest(password)).or_else(|| seals.iter().find(is_its_own).cloned())
 }
 
@@ -101,7 +121,7 @@ pub fn rules(words: Vec<Bytes>, mut seals: Vec<Bytes>) -> Vec<Bytes> {
         };
         if sign == b'<' {
             // The password may also be that of a SCRAM credential for each mechanism.
-            let is_its_own = |seal: &&Bytes| credential(seal).is_some_and(|it| it.is_of(rest));
+            let is_its_own = |seal: &&Bytes| was_made_for(seal, rest);
             let count = rules.len();
             rules.extend(seals.iter().filter(is_its_own).map(|seal| rule(b'!', seal)));
             if known.is_none() && rules.len() > count {
@@ -113,7 +133,8 @@ pub fn rules(words: Vec<Bytes>, mut seals: Vec<Bytes>) -> Vec<Bytes> {
             rules.push(rule(b'!', known.as_deref().unwrap_or(if is_sealed { rest } else { b"" })));
             continue;
         }
-        let has_secrets = verifier(rest).is_some() || credential(rest).is_some();
+        let has_secrets =
+            verifier(rest).is_some() || credential(rest).is_some() || mysql_hash(rest).is_some();
         let mut wanted = match &known {
             _ if is_sealed && (known.is_none() || has_secrets) => word.slice(1..),
             Some(known) => known.clone(),

@@ -96,8 +96,13 @@ fn hear(book: &Book, cluster: &Cluster, runtime: &Runtime) {
     while !book.is_closed() {
         let wait_ms = if after.is_some() { WATCH_MS } else { 0 };
         let keys = Watched::Key(Bytes::from_static(KEY));
-        let watch =
-            Call::Watch(Box::new(Watch { bucket: BUCKET, keys, after: after.clone(), wait_ms }));
+        let watch = Call::Watch(Box::new(Watch {
+            bucket: BUCKET,
+            keys,
+            after: after.clone(),
+            wait_ms,
+            is_brief: false,
+        }));
         let within = Duration::from_millis(wait_ms) + PATIENCE;
         match runtime.block_on(cluster.call(watch, Consistency::Eventual, within)) {
             Ok(Reply::Watch(seen)) => after = Some(seen.version),

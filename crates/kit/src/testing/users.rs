@@ -128,6 +128,7 @@ impl Users for TestUsers {
             salt: SALT,
             passwords,
             credentials: Vec::new(),
+            mysql_hashes: Vec::new(),
             open,
             incomplete: false,
             incarnation,

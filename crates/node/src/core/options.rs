@@ -45,7 +45,7 @@ pub struct Options {
     /// so that one entry never delays a heartbeat by more than a fraction of a millisecond.
     pub entry_bytes_max: usize,
     /// Bytes of commands that may be one entry of the log; more go there in parts. Default 4.25 MiB: the
-    /// largest value with its key, and half of what a frame between nodes may have.
+    /// largest element of a collection with its key.
     pub entry_whole_bytes_max: usize,
     /// Bytes of such a part. Default 512 KiB: a millisecond of a turn, and of a fast link.
     pub entry_part_bytes: usize,

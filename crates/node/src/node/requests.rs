@@ -11,8 +11,8 @@ use crate::tasks::ids::{self, Ids};
 use crate::tasks::{Context, leaderless, snapshot_read};
 use api::leaderless::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
-use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
-use state::keyspace::sharded::is_sharded;
+use base::{ClusterVersion, Failure, Index, NotDone, Refusal, ShardId, Stamp};
+use state::keyspace::sharded::{SYSTEM_VALUE_BYTES_MAX, is_sharded, is_system};
 use state::kv::{SESSION_COST_MAX, WHOLE_BYTES_MAX};
 use state::meta;
 
@@ -268,7 +268,7 @@ impl Node {
             }
             Ok(Route::One(shard)) => self.send_to(shard, request),
             Ok(Route::Unknown) => self.router.streams.enqueue(request),
-            Ok(Route::Several) => match fits_frame(&request.call) {
+            Ok(Route::Several) => match fits_frame(&request.call, self.core.version) {
                 Ok(()) => self.router.streams.enqueue(request),
                 Err(refusal) => self.core.reply(origin, Err(Failure::Refused(refusal))),
             },
@@ -325,6 +325,7 @@ impl Node {
         match call {
             Call::Kv(batch) | Call::Once { batch, .. } => {
                 let mut limits = self.core.options.limits.clone();
+                limits.has_large_strings = self.core.version >= ClusterVersion::V0_4;
                 // In a session, a request is carried out in one go.
                 if matches!(call, Call::Once { .. }) {
                     limits.batch_bytes_max = limits.batch_bytes_max.min(WHOLE_BYTES_MAX);
@@ -338,9 +339,16 @@ impl Node {
     }
 }
 
-/// Refuses a request over several shards whose parts would be too large for one entry each.
-fn fits_frame(call: &Call) -> Result<(), Refusal> {
+/// Refuses a request over several shards whose parts would be too large for one entry each. A
+/// service may write its largest value together with the records about it.
+fn fits_frame(call: &Call, version: ClusterVersion) -> Result<(), Refusal> {
     let (seen, allowed) = match call {
+        Call::Kv(batch)
+            if version >= ClusterVersion::V0_4
+                && batch.ops.first().is_some_and(|(bucket, _)| is_system(*bucket)) =>
+        {
+            (batch.bytes(), SYSTEM_VALUE_BYTES_MAX + (2 << 20))
+        }
         Call::Kv(batch) => (batch.bytes(), WHOLE_BYTES_MAX),
         _ => return Ok(()),
     };

@@ -2,13 +2,16 @@
 //!
 //! Every replica remembers them for itself, since all apply the same log: a watcher may come to any of
 //! them, with the version at which it stopped at another.
+//!
+//! Large strings do not push all other changes out: their values are forgotten first. Only a watcher that
+//! needs such a value must then read again, and a *brief* one, such as the archive, needs none.
 
 use crate::core::{Core, Origin};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
 use state::keyspace::guarded::Guarded;
-use state::keyspace::row;
+use state::keyspace::row::{self, Kind, Row};
 use state::keyspace::sharded::is_sharded;
 use state::{Change, Changes, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -25,6 +28,8 @@ const LOAN_BYTES_MAX: usize = 4 << 20;
 const LOAN_LASTS: u64 = 10 * base::time::SECOND;
 /// What a change takes besides its key and its row.
 const CHANGE_BYTES: usize = 96;
+/// A string is large from so many bytes on.
+const LARGE_BYTES: usize = 16 << 10;
 /// Bytes that one answer tells; what is left comes with the next.
 const ANSWER_BYTES_MAX: usize = BYTES_IN_FLIGHT_MAX / 16;
 
@@ -42,6 +47,8 @@ struct Changed {
     space: Space,
     /// `None`: the whole space was emptied.
     key: Option<(Key, Option<Bytes>)>,
+    /// The length of a large string. Its row may be forgotten.
+    large_bytes: Option<u32>,
 }
 
 impl Changed {
@@ -56,6 +63,12 @@ impl Changed {
 pub(super) struct History {
     changes: VecDeque<Changed>,
     bytes: usize,
+    /// How many changes have left `changes`.
+    dropped: usize,
+    /// The changes that still have the row of a large string, counted from the first of all.
+    large: VecDeque<usize>,
+    /// The bytes of these rows.
+    large_bytes: usize,
     /// Changes up to here may be forgotten.
     forgotten: Stamp,
     /// Whether it had more than its share when it was last trimmed.
@@ -89,7 +102,13 @@ impl History {
                 continue;
             }
             self.watchers.wake(space, key.as_ref().map(|(key, _)| key));
-            let changed = Changed { at, space, key };
+            let row = key.as_ref().and_then(|(_, row)| row.as_ref());
+            let large_bytes = row.and_then(large_string);
+            if let Some(row) = row.filter(|_| large_bytes.is_some()) {
+                self.large.push_back(self.dropped + self.changes.len());
+                self.large_bytes += row.len();
+            }
+            let changed = Changed { at, space, key, large_bytes };
             self.bytes += changed.bytes();
             self.changes.push_back(changed);
         }
@@ -107,17 +126,24 @@ impl History {
     }
 
     /// Forgets the oldest changes beyond its share of so many `bytes`, unless they are recent and fit
-    /// into a loan. `borrowers` counts the node's shards that have one.
+    /// into a loan. `borrowers` counts the node's shards that have one. Large strings lose their values
+    /// before the other changes shrink to a quarter of the room.
     pub fn trim(&mut self, bytes: usize, now: Stamp, borrowers: &mut usize) {
         let others = borrowers.saturating_sub(self.is_borrowing.into());
         let with_loan = (bytes + LOANS_BYTES / (others + 1)).min(LOAN_BYTES_MAX);
         let recent = Stamp(now.0.saturating_sub(LOAN_LASTS));
         while self.bytes > bytes
             && (self.bytes > with_loan || self.changes.front().is_some_and(|it| it.at < recent))
-            && let Some(oldest) = self.changes.pop_front()
         {
-            self.bytes -= oldest.bytes();
-            self.forgotten = oldest.at;
+            let is_crowded = self.bytes - self.large_bytes <= bytes.max(with_loan) / 4;
+            if let Some(at) = self.large.pop_front_if(|at| is_crowded || *at == self.dropped) {
+                let key = self.changes[at - self.dropped].key.as_mut();
+                let freed = key.and_then(|(_, row)| row.take()).map_or(0, |row| row.len());
+                (self.bytes, self.large_bytes) = (self.bytes - freed, self.large_bytes - freed);
+            } else if let Some(oldest) = self.changes.pop_front() {
+                self.bytes -= oldest.bytes();
+                (self.forgotten, self.dropped) = (oldest.at, self.dropped + 1);
+            }
         }
         self.is_borrowing = self.bytes > bytes;
         *borrowers = others + usize::from(self.is_borrowing);
@@ -218,12 +244,17 @@ impl History {
             }
             let Some((key, row)) = &changed.key else { return again(changed.at) };
             if watch.keys.has(key) {
-                bytes += changed.bytes();
-                changes.push(KeyChange {
-                    key: key.clone(),
-                    version: changed.at.0,
-                    row: row.clone(),
-                });
+                let omitted_bytes = changed.large_bytes.filter(|_| watch.is_brief);
+                let row = match omitted_bytes {
+                    Some(_) => None,
+                    None if row.is_none() && changed.large_bytes.is_some() => {
+                        return again(applied);
+                    }
+                    None => row.clone(),
+                };
+                bytes += CHANGE_BYTES + key.len() + row.as_ref().map_or(0, Bytes::len);
+                let (key, version) = (key.clone(), changed.at.0);
+                changes.push(KeyChange { key, version, row, omitted_bytes });
             }
             if bytes > ANSWER_BYTES_MAX {
                 version = changed.at;
@@ -231,6 +262,12 @@ impl History {
         }
         Seen { changes, version: Version::One(version.max(after).0), read_again: false }
     }
+}
+
+/// The length of a row's string, if it is a large one.
+fn large_string(row: &Bytes) -> Option<u32> {
+    let row = (row.len() >= LARGE_BYTES).then(|| Row::decode(row.clone()))?.ok()?;
+    (row.kind == Kind::String).then_some(row.value.len() as u32)
 }
 
 /// The key whose row lies there, if that is where keys lie.
@@ -336,7 +373,7 @@ mod tests {
         Change::Put(place(key), Bytes::from(vec![b'v'; bytes]))
     }
     fn watch(keys: Watched) -> Watch {
-        Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0 }
+        Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0, is_brief: false }
     }
     fn prefix(prefix: &'static str) -> Watch {
         watch(Watched::Prefix(Bytes::from_static(prefix.as_bytes())))
@@ -390,6 +427,30 @@ mod tests {
         }
         assert_eq!(all.len(), 16);
         assert!(all.is_sorted());
+    }
+
+    #[test]
+    fn large_strings_lose_their_values_before_other_changes_are_forgotten() {
+        let string = |key, bytes| {
+            let value = Bytes::from(vec![b'v'; bytes]);
+            let row = Row { kind: Kind::String, stamp: Stamp(1), expires_at_ms: None, value };
+            Change::Put(place(key), row.encode())
+        };
+        let mut history = History::from(Stamp(0));
+        for at in 1..=9 {
+            let change = if at % 3 == 0 { string("big", 3 << 20) } else { string("small", 9) };
+            history.note(Stamp(at), &vec![change]);
+            history.trim(4 << 20, Stamp(at), &mut 0);
+        }
+        assert!(history.bytes <= 4 << 20);
+        assert_eq!(history.tell(&prefix("small"), Stamp(0), Stamp(9)).changes.len(), 6);
+        assert!(history.tell(&prefix("big"), Stamp(0), Stamp(9)).read_again);
+        assert!(history.tell(&prefix("big"), Stamp(6), Stamp(9)).changes[0].row.is_some());
+        let brief = history.tell(&Watch { is_brief: true, ..prefix("big") }, Stamp(0), Stamp(9));
+        let omitted = Vec::from_iter(brief.changes.iter().map(|it| it.omitted_bytes));
+        assert_eq!(omitted, [Some(3 << 20); 3]);
+        history.trim(0, Stamp(2 * LOAN_LASTS), &mut 0);
+        assert_eq!((history.bytes, history.large_bytes, history.forgotten), (0, 0, Stamp(9)));
     }
 
     #[test]

@@ -165,7 +165,7 @@ impl Catalog {
             question.newest = Newest::Untold;
             // A watch that begins is told the shard's newest version, without a write to its log.
             let keys = Watched::Prefix(Bytes::new());
-            let watch = Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0 };
+            let watch = Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0, is_brief: false };
             cx.send(META, question.until, Call::Watch(Box::new(watch)), Purpose::Catalog(id));
         }
         self.open.insert(id, question);

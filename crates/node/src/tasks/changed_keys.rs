@@ -8,7 +8,7 @@ use super::{Context, Purpose, gone};
 use crate::core::{Origin, TRY_AGAIN};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Call, Reply};
-use base::{Bytes, Failure, KeyRange, Mono, NotDone, ShardId};
+use base::{Bytes, ClusterVersion, Failure, KeyRange, Mono, NotDone, ShardId};
 use state::keyspace::row::{Kind, Row};
 use state::kv::{Answer, Bucket, Outcome};
 use std::collections::BTreeMap;
@@ -97,7 +97,8 @@ impl ChangedKeys {
                 Some(seen) if it.bytes >= ANSWER_BYTES => it.add(shard, Seen::nothing(seen)),
                 after => {
                     let keys = Watched::Prefix(Bytes::new());
-                    let watch = Box::new(Watch { bucket: it.bucket, keys, after, wait_ms: 0 });
+                    let (bucket, is_brief) = (it.bucket, cx.core.version >= ClusterVersion::V0_4);
+                    let watch = Box::new(Watch { bucket, keys, after, wait_ms: 0, is_brief });
                     cx.send(shard, it.until, Call::Watch(watch), Purpose::ChangedKeys(id));
                     it.awaited += 1;
                 }
@@ -114,10 +115,10 @@ impl ChangedKeys {
 impl Collection {
     fn add(&mut self, shard: ShardId, seen: Seen) {
         self.bytes += seen.changes.iter().map(|it| KEY_BYTES + it.key.len()).sum::<usize>();
-        let describe = |KeyChange { key, row, .. }| {
+        let describe = |KeyChange { key, row, omitted_bytes, .. }| {
             let row = row.and_then(|row| Row::decode(row).ok());
             let size = row.map(|row| (row.kind == Kind::String).then(|| row.value.len()));
-            let size = size.unwrap_or(Some(0));
+            let size = size.unwrap_or(Some(omitted_bytes.unwrap_or(0) as usize));
             [Answer::Bytes(key), size.map_or(Answer::Nil, |size| Answer::Integer(size as i64))]
         };
         self.answers.extend([

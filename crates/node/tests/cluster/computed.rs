@@ -410,6 +410,7 @@ fn watch(prefix: &str, after: Option<u64>, wait_ms: u64) -> Call {
         keys,
         after: after.map(api::watch::Version::One),
         wait_ms,
+        is_brief: false,
     }))
 }
 

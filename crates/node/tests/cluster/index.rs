@@ -89,7 +89,13 @@ fn a_node_knows_only_the_shards_that_it_holds_or_uses_and_all_requests_work() {
     let count = Call::Walk(WalkRequest { bucket, walk: Walk::Count });
     assert_eq!(cluster.call(node, count.clone()), Ok(Reply::Walk(WalkReply::Count(200))));
     rest(cluster, 6);
-    let watch = Watch { bucket, keys: Watched::Prefix(text("key")), after: None, wait_ms: 0 };
+    let watch = Watch {
+        bucket,
+        keys: Watched::Prefix(text("key")),
+        after: None,
+        wait_ms: 0,
+        is_brief: false,
+    };
     assert!(matches!(cluster.call(node, Call::Watch(Box::new(watch))), Ok(Reply::Watch(_))));
     rest(cluster, 6);
     assert_eq!(ask(cluster, node, Ask::Snapshot(Default::default())).len(), 1 + 3 * 61);

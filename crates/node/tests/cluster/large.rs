@@ -38,6 +38,7 @@ fn a_node_without_the_databases_serves_them_through_failures_of_their_leader() {
             keys: Watched::Key(text("k")),
             after,
             wait_ms: 0,
+            is_brief: false,
         }))
     };
     let Ok(Reply::Watch(seen)) = cluster.call(9, watch(None)) else { panic!("no watch") };

@@ -6,7 +6,13 @@ use api::watch::{Version, Watch, Watched};
 use state::kv::Condition;
 
 fn watch(bucket: Bucket, after: Option<Version>, wait_ms: u64) -> Call {
-    Call::Watch(Box::new(Watch { bucket, keys: Watched::Prefix(text("job:")), after, wait_ms }))
+    Call::Watch(Box::new(Watch {
+        bucket,
+        keys: Watched::Prefix(text("job:")),
+        after,
+        wait_ms,
+        is_brief: false,
+    }))
 }
 
 fn add(cluster: &mut Cluster, bucket: Bucket, key: &str) {

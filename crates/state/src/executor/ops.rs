@@ -14,7 +14,7 @@ use crate::keyspace::undeclared::behind_marker;
 use crate::keyspace::{
     Answer, BUCKETS, Batch, Bucket, Condition, Expiry, ExpiryWhen, LcsWant, Op, Outcome, When, lock,
 };
-use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use base::key::KEY_BYTES_MAX;
 use base::{Bytes, Key, Refusal, Stamp};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -332,7 +332,7 @@ impl Executor<'_> {
     fn append(&mut self, bucket: Bucket, key: &[u8], part: &[u8]) -> Result<Answer, Refusal> {
         let (before, end) = self.string(bucket, key)?.map_or_else(Default::default, value_and_end);
         let bytes = before.len() + part.len();
-        fits("value", bytes, VALUE_BYTES_MAX)?;
+        fits("value", bytes, self.string_bytes_max(bucket))?;
         self.spend(bytes)?;
         self.put(bucket, key, [&before[..], part].concat().into(), end);
         Ok(integer(bytes))
@@ -364,7 +364,7 @@ impl Executor<'_> {
             return Ok(integer(before.len()));
         }
         let part_end = offset.saturating_add(part.len());
-        fits("value", part_end, VALUE_BYTES_MAX)?;
+        fits("value", part_end, self.string_bytes_max(bucket))?;
         let bytes = before.len().max(part_end);
         self.spend(bytes)?;
         let mut value = before.to_vec();

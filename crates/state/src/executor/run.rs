@@ -151,6 +151,15 @@ impl<'a> Executor<'a> {
         }
     }
 
+    /// The longest string that an operation may make. A batch that every replica applies keeps the
+    /// limit of older versions, since a replica cannot tell under which version it was logged.
+    pub(crate) fn string_bytes_max(&self, bucket: Bucket) -> usize {
+        match self.computed && self.rows.has_large_strings() {
+            true => crate::keyspace::sharded::string_bytes_max(bucket),
+            false => base::key::VALUE_BYTES_MAX,
+        }
+    }
+
     /// The key's row, if the key exists.
     pub(crate) fn find(&mut self, bucket: Bucket, key: &[u8]) -> Option<Row> {
         let at = row::place(bucket, key);

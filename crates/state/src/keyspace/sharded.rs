@@ -9,7 +9,14 @@
 
 use super::cursor::{Cursor, slot};
 use super::{Bucket, BucketKind};
+use base::key::VALUE_BYTES_MAX;
 use base::{Bytes, KeyRange};
+
+/// The longest string from cluster version 0.4 on, unless the configuration lowers it. Until then, and
+/// for the elements of collections, the limit is [`VALUE_BYTES_MAX`].
+pub const STRING_BYTES_MAX: usize = 16 << 20;
+/// The same in a system bucket, whose values are a client's with what a service adds to them.
+pub const SYSTEM_VALUE_BYTES_MAX: usize = STRING_BYTES_MAX + (128 << 10);
 
 /// Whether a bucket has shards of its own.
 pub fn is_sharded(bucket: Bucket) -> bool {
@@ -24,6 +31,15 @@ pub fn is_ordered(bucket: Bucket) -> bool {
 /// Whether a bucket holds the state of a service.
 pub fn is_system(bucket: Bucket) -> bool {
     bucket.kind() == BucketKind::System
+}
+
+/// The longest string of a bucket from cluster version 0.4 on.
+pub fn string_bytes_max(bucket: Bucket) -> usize {
+    match bucket {
+        _ if is_system(bucket) => SYSTEM_VALUE_BYTES_MAX,
+        _ if bucket.is_database() || is_sharded(bucket) => STRING_BYTES_MAX,
+        _ => VALUE_BYTES_MAX,
+    }
 }
 
 /// Whether these keys are deleted without being read, and are all counted as if they existed. Services

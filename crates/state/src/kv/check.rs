@@ -3,7 +3,9 @@
 use super::pack;
 use crate::changes::RowKey;
 use crate::keyspace::limits::{ARGS_OF_COST, COST_MAX, fits};
-use crate::keyspace::sharded::{is_bulk_delete, is_sharded};
+use crate::keyspace::sharded::{
+    STRING_BYTES_MAX, SYSTEM_VALUE_BYTES_MAX, is_bulk_delete, is_sharded, is_system,
+};
 use crate::keyspace::{Batch, Bucket, Expiry, Op, When, row};
 use crate::{redis, users};
 use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
@@ -12,7 +14,7 @@ use base::{Key, Refusal};
 /// The cost of a request in a session at most, since it is applied in one piece.
 pub const SESSION_COST_MAX: u64 = 1 << 16;
 
-/// Bytes of keys and values in a batch that fit an entry of a log as it is: the longest value, and room for
+/// Bytes of keys and values in a batch that fit an entry of a log as it is: a value of 4 MiB, and room for
 /// a longest key and its frame.
 pub const WHOLE_BYTES_MAX: usize = VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX;
 /// The same of any batch: 64 MiB, and room for the frames of its keys.
@@ -23,8 +25,10 @@ pub const BATCH_BYTES_MAX: usize = 65 << 20;
 pub struct Limits {
     /// Longest key in bytes. Default 16 KiB.
     pub key_bytes_max: usize,
-    /// Longest value in bytes. Default 4 MiB.
+    /// Longest value in bytes, outside of system buckets. Default 16 MiB.
     pub value_bytes_max: usize,
+    /// Whether the cluster version allows strings of more than 4 MiB. Default: no.
+    pub has_large_strings: bool,
     /// Most bytes of keys and values in a batch. Default [`BATCH_BYTES_MAX`].
     pub batch_bytes_max: usize,
     /// Most cost of a batch: one per operation and one per key. Default [`COST_MAX`]; may be set lower.
@@ -35,7 +39,8 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             key_bytes_max: KEY_BYTES_MAX,
-            value_bytes_max: VALUE_BYTES_MAX,
+            value_bytes_max: STRING_BYTES_MAX,
+            has_large_strings: false,
             batch_bytes_max: BATCH_BYTES_MAX,
             cost_max: COST_MAX,
         }
@@ -66,7 +71,9 @@ fn check_op(bucket: Bucket, op: &Op, limits: &Limits) -> Result<(), Refusal> {
         _ => check_bucket(bucket)?,
     }
     fits("key", op.longest_key(), limits.key_bytes_max)?;
-    let value = |bytes: usize| fits("value", bytes, limits.value_bytes_max);
+    let most = if is_system(bucket) { SYSTEM_VALUE_BYTES_MAX } else { limits.value_bytes_max };
+    let most = if limits.has_large_strings { most } else { most.min(VALUE_BYTES_MAX) };
+    let value = |bytes: usize| fits("value", bytes, most);
     match op {
         Op::Set { value: new, .. } => value(new.len()),
         Op::CompareAndSet { value: new, .. } => value(new.as_ref().map_or(0, |new| new.len())),

@@ -9,7 +9,6 @@ use crate::executor::CommandError;
 use crate::keyspace::Answer;
 use crate::keyspace::number::parse_integer;
 use base::Bytes;
-use base::key::VALUE_BYTES_MAX;
 use std::ops::Range;
 
 const OFFSET: CommandError = CommandError::of("ERR bit offset is not an integer or out of range");
@@ -29,10 +28,11 @@ fn offset(arg: &[u8], field_bits: Option<u32>) -> Result<usize, CommandError> {
 }
 
 /// The value with room for so many bits.
-fn with_room(value: &[u8], bits: usize) -> Result<Vec<u8>, CommandError> {
-    let bytes = value.len().max(bits.div_ceil(8));
-    if bytes > VALUE_BYTES_MAX {
-        return Err(too_large("value", bytes as u64, VALUE_BYTES_MAX as u64));
+fn with_room(on: &Call, value: &[u8], bits: usize) -> Result<Vec<u8>, CommandError> {
+    let (bytes, most) =
+        (value.len().max(bits.div_ceil(8)), on.executor.string_bytes_max(on.bucket));
+    if bytes > most {
+        return Err(too_large("value", bytes as u64, most as u64));
     }
     let mut value = value.to_vec();
     value.resize(bytes, 0);
@@ -55,7 +55,8 @@ pub(super) fn setbit(on: &mut Call) -> CommandResult {
         b"1" => 1,
         _ => return Err("ERR bit is not an integer or out of range".into()),
     };
-    let mut value = with_room(&on.string(&on.args[1])?.unwrap_or_default(), at + 1)?;
+    let before = on.string(&on.args[1])?.unwrap_or_default();
+    let mut value = with_room(on, &before, at + 1)?;
     let before = bit(&value, at);
     value[at / 8] = value[at / 8] & !(1 << (7 - at % 8)) | new << (7 - at % 8);
     on.keep_string(&on.args[1], value);
@@ -167,7 +168,7 @@ pub(super) fn bitop(on: &mut Call) -> CommandResult {
         values.push(on.string(key)?.unwrap_or_default());
     }
     let length = values.iter().map(Bytes::len).max().unwrap_or(0);
-    let mut result = with_room(&values[0], length * 8)?;
+    let mut result = with_room(on, &values[0], length * 8)?;
     if is(&on.args[1], "not") {
         result.iter_mut().for_each(|byte| *byte = combine(*byte, *byte));
     }
@@ -333,7 +334,7 @@ pub(super) fn bitfield(on: &mut Call) -> CommandResult {
         return Err("ERR BITFIELD_RO only supports the GET subcommand".into());
     }
     let before = on.string(&on.args[1])?.unwrap_or_default();
-    let mut value = with_room(&before, end.unwrap_or(0))?;
+    let mut value = with_room(on, &before, end.unwrap_or(0))?;
     let mut answers = Vec::new();
     for step in steps {
         answers.push(match step {

@@ -99,8 +99,15 @@ impl<'a, 't> Call<'a, 't> {
     /// Runs another command on the same rows, as a script does. It never waits, and what goes wrong
     /// with it is its answer: [`Answer::Error`].
     pub fn call(&mut self, args: &[Bytes]) -> Answer {
-        if let Some(word) = args.iter().find(|word| word.len() > VALUE_BYTES_MAX) {
-            return error(too_large("value", word.len() as u64, VALUE_BYTES_MAX as u64));
+        if let Some(longest) = args.iter().map(Bytes::len).filter(|it| *it > VALUE_BYTES_MAX).max()
+        {
+            let most = match (self.lookup)(args).map(|spec| spec.run) {
+                Some(Run::Plain(_)) => self.executor.string_bytes_max(self.bucket),
+                _ => VALUE_BYTES_MAX,
+            };
+            if longest > most {
+                return error(too_large("value", longest as u64, most as u64));
+            }
         }
         let patient = std::mem::replace(&mut self.executor.patient, false);
         let answer = Call::run(self.executor, self.lookup, self.bucket, args);

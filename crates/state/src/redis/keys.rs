@@ -133,8 +133,12 @@ pub(super) fn restore(on: &mut Call) -> CommandResult {
         Some(_) => CommandError::of("ERR Bad data format"),
     })?;
     let longest = value.longest();
-    if longest > VALUE_BYTES_MAX {
-        return Err(too_large("value", longest as u64, VALUE_BYTES_MAX as u64));
+    let most = match value {
+        Value::String(_) => on.executor.string_bytes_max(on.bucket),
+        _ => VALUE_BYTES_MAX,
+    };
+    if longest > most {
+        return Err(too_large("value", longest as u64, most as u64));
     }
     on.remove_key(key);
     on.keep_value(key, value)?;
@@ -170,9 +174,10 @@ impl Call<'_, '_> {
 
     /// The key, which does not exist, has this value now.
     pub(super) fn keep_value(&mut self, key: &Bytes, value: Value) -> Result<(), CommandError> {
+        let most = self.executor.string_bytes_max(self.bucket);
         match value {
-            Value::String(text) if text.len() > VALUE_BYTES_MAX => {
-                return Err(too_large("value", text.len() as u64, VALUE_BYTES_MAX as u64));
+            Value::String(text) if text.len() > most => {
+                return Err(too_large("value", text.len() as u64, most as u64));
             }
             Value::String(text) => self.keep_string(key, text),
             Value::List(elements) => {

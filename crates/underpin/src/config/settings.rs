@@ -684,9 +684,12 @@ const BUILT_IN: &[Setting] = &[
         full_name: "limits.value_bytes_max",
         section: "limits",
         key: "value_bytes_max",
-        kind: Kind::Bytes(1, 4 * MIB),
-        default: "4 MiB",
-        about: &["The largest value. A larger one is refused before it reaches the log."],
+        kind: Kind::Bytes(1, 16 * MIB),
+        default: "16 MiB",
+        about: &[
+            "The largest value. A larger one is refused before it reaches the log. An element",
+            "of a collection has at most 4 MiB.",
+        ],
     },
     Setting {
         full_name: "limits.connections_max",
@@ -783,7 +786,7 @@ const BUILT_IN: &[Setting] = &[
         default: "16 MiB",
         about: &[
             "The size of one file of the write-ahead log. One spare file is reserved for a full",
-            "disk. Half a segment must hold the largest value, so the minimum is 10 MiB.",
+            "disk. Half a segment must hold the largest entry, so the minimum is 10 MiB.",
         ],
     },
     Setting {

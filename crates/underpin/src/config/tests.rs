@@ -59,7 +59,7 @@ fn a_minimal_file_is_enough() {
     assert_eq!(config.peers[&config.node].to_string(), "[::1]:7400");
     assert_eq!(config.secret, "sesame");
     assert_eq!(config.data, folder.0.join("data"), "relative to the file");
-    assert_eq!(config.number("limits.value_bytes_max"), 4 << 20);
+    assert_eq!(config.number("limits.value_bytes_max"), 16 << 20);
     assert!(config.warnings().is_empty());
 }
 
@@ -161,8 +161,8 @@ fn a_wrong_type_or_range_is_refused_with_what_was_expected() {
         |name: &str, lines: &str| Folder::new(name, &format!("{MINIMAL}{lines}")).complaint();
     let complaint = complain("type", "[limits]\nconnections_max = \"many\"\n");
     assert!(complaint.contains("^^^^^^ expected a whole number, found text"), "{complaint}");
-    let complaint = complain("range", "[limits]\nvalue_bytes_max = \"5 MiB\"\n");
-    assert!(complaint.contains("5242880 is not between 1 and 4194304"), "{complaint}");
+    let complaint = complain("range", "[limits]\nvalue_bytes_max = \"17 MiB\"\n");
+    assert!(complaint.contains("17825792 is not between 1 and 16777216"), "{complaint}");
     let complaint = complain("address", "[listen]\nresp = \"6379\"\n");
     assert!(complaint.contains("`6379` is not an address of the form host:port"), "{complaint}");
 }

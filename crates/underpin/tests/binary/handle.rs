@@ -217,7 +217,7 @@ async fn mistakes_are_told_apart(cluster: &Cluster) {
     );
     let too_large = cluster.transact(|mut transaction| async move {
         transaction.set("beside", "too large");
-        transaction.set("large", vec![0; 5 << 20]);
+        transaction.set("large", vec![0; 17 << 20]);
         Ok(())
     });
     assert_eq!(code(too_large.await), "ERR");

@@ -14,9 +14,9 @@ use base::checksum::{crc32c, crc32c_append};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::fmt;
 
-/// Bytes of a body after the handshake: the largest batch of a topic (16 MiB) with room for what
-/// surrounds it.
-pub const BODY_MAX: usize = 18 << 20;
+/// Bytes of a body after the handshake: a snapshot's chunk with the largest prepare record (20 MiB),
+/// and room for what surrounds it. Before cluster version 0.4, no message has more than 18 MiB.
+pub const BODY_MAX: usize = 22 << 20;
 /// Bytes of a body during the handshake, when the sender has proved nothing yet.
 pub const HANDSHAKE_BODY_MAX: usize = 1024;
 /// Bytes before a body.

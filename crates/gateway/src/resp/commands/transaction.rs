@@ -95,7 +95,13 @@ pub fn watch(
     let call = match bucket.of_range().filter(|of| is_sharded(*of)) {
         Some(bucket) => {
             let keys = Watched::Prefix(shared_prefix(&keys));
-            Call::Watch(Box::new(api::watch::Watch { bucket, keys, after: None, wait_ms: 0 }))
+            Call::Watch(Box::new(api::watch::Watch {
+                bucket,
+                keys,
+                after: None,
+                wait_ms: 0,
+                is_brief: false,
+            }))
         }
         None => Call::Kv(Batch::one(bucket, Op::Versions(keys.clone()))),
     };

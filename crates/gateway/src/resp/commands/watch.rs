@@ -43,6 +43,6 @@ pub fn watch(context: &Context, args: &[Bytes]) -> Plan {
     if wait_ms > WAIT_MS_MAX {
         return Err(format!("ERR WAIT {wait_ms}: at most {WAIT_MS_MAX} ms at a time").into());
     }
-    let watch = Watch { bucket: context.db, keys, after, wait_ms };
+    let watch = Watch { bucket: context.db, keys, after, wait_ms, is_brief: false };
     Ok((Call::Watch(Box::new(watch)), Format::Changes))
 }

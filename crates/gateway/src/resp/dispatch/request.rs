@@ -24,9 +24,10 @@ use crate::resp::server::shared::Server;
 use crate::resp::server::{audit, discovery, quota, revocation};
 use crate::resp::table::{self, Context, Run, Spec};
 use api::{Answer, FromConn, Reply};
-use base::key::KEY_BYTES_MAX;
+use base::key::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use base::{Bytes, ConnId, Failure, Mono, NotDone, Time};
 use state::keyspace::denials;
+use state::keyspace::sharded::{is_system, string_bytes_max};
 use state::keyspace::spec::Group;
 use state::kv::{self, Outcome};
 use state::redis::args::is;
@@ -103,8 +104,8 @@ fn request(
         Err(wrong) => return refuse(conn, server, wrong),
     };
     conn.last = spec.name;
-    let allowed = server.options.value_bytes_max.max(KEY_BYTES_MAX);
-    if cost > allowed && spec.name != "restore" {
+    if cost > KEY_BYTES_MAX && spec.name != "restore" {
+        let allowed = word_bytes_max(spec, conn.state.db, server.options.value_bytes_max);
         let longest = args.iter().map(Bytes::len).max().unwrap_or(0);
         if longest > allowed {
             return refuse(
@@ -347,6 +348,15 @@ fn cancel_denied(
         let result = Ok(Reply::Kv(Outcome::Answers(vec![error])));
         answer(conn, server, now, Answer { conn: conn.id, seq, more: false, result }, out);
     }
+}
+
+/// The longest word of a command. Only strings may have more than an element of a collection, and the
+/// node checks whether the cluster version allows that.
+fn word_bytes_max(spec: &Spec, db: kv::Bucket, configured: usize) -> usize {
+    let takes_string = spec.group == Group::Strings && spec.name != "msetex"
+        || matches!(spec.name, "underpin.cas" | "eval" | "evalsha" | "fcall");
+    let most = if takes_string { string_bytes_max(db) } else { VALUE_BYTES_MAX };
+    if is_system(db) { most } else { most.min(configured).max(KEY_BYTES_MAX) }
 }
 
 /// Whether this is no request but a line that every request of a web page begins with. A browser may be

@@ -37,7 +37,7 @@ pub fn send_op(
         _ if !is_plain => false,
         runs::Kind::Read => conn.pipeline.allows_runs_of_reads(),
         // The node would refuse the whole run for one value that is too large.
-        _ => cost <= server.options.value_bytes_max,
+        _ => cost <= server.options.value_bytes_max.min(base::key::VALUE_BYTES_MAX),
     });
     if let Some((first, kind)) = conn.pipeline.run.filter(|(_, of_run)| Some(*of_run) == kind)
         && let Some(open) = runs::open_batch(out, (conn.id, first), seq)

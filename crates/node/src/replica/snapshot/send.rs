@@ -266,7 +266,11 @@ fn disk_bytes(core: &Core, replica: &Replica) -> u64 {
 impl Outgoing {
     /// Whether the scan is paused although the window has room.
     fn has_room(&self, core: &Core) -> bool {
-        self.paused && self.unacknowledged.len() < core.options.snapshot_chunks
+        // A chunk holds a whole row, and several of the largest would overflow the link's queue.
+        let bytes = || self.unacknowledged.iter().map(|(_, data)| data.len()).sum::<usize>();
+        self.paused
+            && self.unacknowledged.len() < core.options.snapshot_chunks
+            && bytes() <= base::key::VALUE_BYTES_MAX
     }
 
     fn resume_if_ready(&mut self, core: &Core, scans: &mut Scans, ready_at: Mono) {

@@ -20,7 +20,7 @@ use crate::machine::{Attempts, Proposal};
 use crate::replica::context::Context;
 use crate::replica::kv::participant;
 use crate::replica::waiters::Unlogged;
-use base::{Failure, NotDone, Refusal, Stamp};
+use base::{ClusterVersion, Failure, NotDone, Refusal, Stamp};
 use state::kv::Outcome;
 use state::two_phase::Step;
 use state::{Change, Command};
@@ -28,8 +28,10 @@ use state::{Change, Command};
 /// Bytes of rows that one command may change: it is carried out in one turn, and its log made in another.
 const CHANGED_BYTES_MAX: usize = 32 << 20;
 
-/// The same where a frame between nodes has to take them, or an entry in one part.
-const CHANGED_WHOLE_MAX: usize = 8 << 20;
+/// The same of a transaction's step. Its prepare record is one row, which a snapshot's chunk must take.
+fn step_bytes_max(version: ClusterVersion) -> usize {
+    if version >= ClusterVersion::V0_4 { 20 << 20 } else { 8 << 20 }
+}
 
 /// How long a command that keeps lacking rows may hold up all behind it.
 const LACKS_MS_MAX: u64 = 8_000;
@@ -95,7 +97,7 @@ pub(super) fn compute(cx: &mut Context, on: &mut Drafting, mut next: Proposal) {
     }
     let command = Command::Rows(ran.logged);
     let bytes = command.bytes_about();
-    let allowed = if is_step { CHANGED_WHOLE_MAX } else { CHANGED_BYTES_MAX };
+    let allowed = if is_step { step_bytes_max(cx.core.version) } else { CHANGED_BYTES_MAX };
     if bytes > allowed {
         let (what, seen, allowed) = ("request", bytes as u64, allowed as u64);
         let refusal = Refusal::TooLarge { what, seen, allowed };
