@@ -1,6 +1,7 @@
 """Roles, hosts and the options of accounts, on MySQL's ports and over HTTP."""
 
 import os
+import ssl
 import subprocess
 from pathlib import Path
 
@@ -239,6 +240,40 @@ def test_a_plugin_without_a_password_is_refused_where_mysql_would_remove_one(db)
     rows(db, f"{change} BY 'secret'")
     assert error_of(rows, db, change) == 1235
     rows(db, "DROP USER plugged")
+
+
+# What MySQL 8.4 has stored for the password "pencil".
+HASHES = {
+    "mysql_native_password": "'*7614BE58636C810A9D8970A50B3B2A78450413E4'",
+    "caching_sha2_password": "0x2441243030352426761839765A4B7E0A35091D6B617E0F4F09217849722E"
+    "464D2F61616C4B7363556A6176745A6531597347413465556365766556304E4B63486846376F5231",
+}
+
+
+@pytest.mark.parametrize("uses_tls", [False, True])
+@pytest.mark.parametrize("plugin", HASHES)
+def test_an_account_logs_in_with_the_password_of_its_hash(db, plugin, uses_tls):
+    def log_in(password):
+        tls = {"port": TLS_PORT, "ssl": trusting} if uses_tls else {"ssl_disabled": True}
+        connect(user="hashed", password=password, **tls).close()
+
+    trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
+    # These are the statements of pt-show-grants.
+    rows(db, "CREATE USER IF NOT EXISTS hashed")
+    rows(db, f"ALTER USER hashed IDENTIFIED WITH '{plugin}' AS {HASHES[plugin]} REQUIRE NONE")
+    assert "1" in underpin("sql", "SELECT 1", user="hashed", password="pencil").split()
+    for _ in range(2):
+        assert [error_of(log_in, wrong) for wrong in ["pen", ""]] == [1045, 1045]
+        log_in("pencil")
+    rows(db, "ALTER USER hashed IDENTIFIED BY 'pen' RETAIN CURRENT PASSWORD")
+    log_in("pencil")
+    log_in("pen")
+    rows(db, "ALTER USER hashed DISCARD OLD PASSWORD")
+    assert error_of(log_in, "pencil") == 1045
+    log_in("pen")
+    assert error_of(rows, db, f"ALTER USER hashed IDENTIFIED WITH {plugin} AS 'short'") == 1827
+    rows(db, "DROP USER hashed")
 
 
 @pytest.mark.parametrize(("charset", "password"), [("gbk", "密码"), ("gbk", "誠"), ("latin1", "é")])

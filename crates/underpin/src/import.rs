@@ -14,13 +14,17 @@ use tools::redis::Import;
 pub fn run(args: &Import) -> Done {
     let for_kafka = [&args.topics, &args.source_registry, &args.source_mechanism];
     let has_kafka_flags = for_kafka.iter().any(|flag| flag.is_some());
-    let has_mysql_flags = args.check || !args.only.is_empty() || !args.except.is_empty();
+    let has_mysql_flags =
+        args.check || args.accounts || !args.only.is_empty() || !args.except.is_empty();
     let misplaced = |why| Err(Failed::new(Exit::Usage, why));
     match args.from.split_once("://").map(|(scheme, _)| scheme) {
+        Some("kafka" | "kafkas" | "mysql") if !args.map.is_empty() => {
+            misplaced("--map is only for Redis")
+        }
         Some("kafka" | "kafkas") if !has_mysql_flags => import_kafka(args),
         Some("mysql") if !has_kafka_flags => import_mysql(args),
         scheme if has_mysql_flags && scheme != Some("mysql") => {
-            misplaced("--only, --except and --check are only for MySQL")
+            misplaced("--only, --except, --accounts and --check are only for MySQL")
         }
         _ if has_kafka_flags => {
             misplaced("--topics, --source-registry and --source-mechanism are only for Kafka")
@@ -82,6 +86,7 @@ fn import_mysql(args: &Import) -> Done {
         follows: args.follow,
         only_checks: args.check,
         accepts_uncertain: args.accept_uncertain,
+        copies_accounts: args.accounts,
         only: &args.only,
         except: &args.except,
         is_interrupted,

@@ -196,7 +196,7 @@ pub async fn open_tables(
         }
         session.check_writable()?;
         locks::expect_readers(session, &scope.txn, &table.name);
-        crate::session::replication::importing::check(session, &table.name)?;
+        crate::session::replication::protection::check(session, &table.name.database)?;
         // MySQL turns a READ lock into WRITE if a trigger changes the table.
         if !session.programs.is_in_trigger() {
             session.locks.check_write(&table.name)?;

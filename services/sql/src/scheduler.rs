@@ -10,6 +10,7 @@ use crate::catalog::programs::{Event, StoredProgram};
 use crate::catalog::stored::{self, LastRun};
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::session::replication::protection;
 use crate::syntax::program::Kind;
 use crate::syntax::program::event::Status;
 use crate::util::now_micros;
@@ -100,7 +101,10 @@ impl Scheduler {
     async fn start_due(self: &Arc<Self>) -> Result<()> {
         let catalog = self.engine.newest_catalog().await?;
         let mut known = std::mem::take(&mut *locked(&self.claimed));
-        for (program, event) in enabled(&catalog).filter(|_| is_switched_on(&catalog)) {
+        let may_run = |program: &StoredProgram| {
+            is_switched_on(&catalog) && !protection::is_followed(&catalog, &program.name.database)
+        };
+        for (program, event) in enabled(&catalog).filter(|it| may_run(it.0)) {
             let now = now_micros() / 1_000_000;
             let (last, next) = event.schedule.around(now, &event.zone());
             // What lay before ENABLE or before a new schedule was never due.

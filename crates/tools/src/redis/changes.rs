@@ -91,48 +91,72 @@ impl Changes {
     }
 
     fn put(&mut self, mut words: Words, store: &mut Store) -> Result<(), Failed> {
-        let says = |word: &str| is(&words[0], word);
-        let empties = says("flushall") || says("flushdb");
-        let of_all = says("flushall") || says("function") || says("script");
-        if empties && self.merges {
-            let what = "the source was flushed, but the cluster also has keys from elsewhere";
-            return Err(Failed::new(Exit::Conflict, what).help("import again into a new cluster"));
-        }
-        if let Some(only) = store.only
-            && let Some([from, to]) = databases(&words, self.database)
-            && from != to
-        {
-            if to == only || from == only && says("swapdb") {
-                let name = words[0].escape_ascii();
-                store
-                    .complaints
-                    .add(format!("{name}: keys came from a database that is not copied"));
-            } else if says("move") {
-                return self.put(vec!["DEL".into(), words[1].clone()], store);
+        let name = words[0].to_ascii_lowercase();
+        let (databases, is_partial) = (&store.databases, store.databases.is_partial());
+        match &name[..] {
+            b"flushdb" if !databases.is_wanted(self.database) => return Ok(()),
+            b"flushall" | b"flushdb" if self.merges => {
+                let what = "the source was flushed, but the cluster also has keys from elsewhere";
+                return Err(
+                    Failed::new(Exit::Conflict, what).help("import again into a new cluster")
+                );
             }
-            return Ok(());
+            b"flushall" if is_partial => {
+                let mut targets = databases.targets().into_iter();
+                return targets.try_for_each(|target| store.apply(target, vec!["FLUSHDB".into()]));
+            }
+            // Other applications have theirs in the cluster too.
+            b"function" | b"script"
+                if is_partial && words.get(1).is_some_and(|it| is(it, "flush")) =>
+            {
+                return Ok(());
+            }
+            b"flushall" | b"function" | b"script" => {
+                return store.apply(databases.targets()[0], words);
+            }
+            _ => {}
         }
-        let database = match (of_all, store.only) {
-            (true, only) => only.unwrap_or(0),
-            _ => self.database,
-        };
-        if says("flushall") && store.only.is_some() {
-            words = vec!["FLUSHDB".into()];
+        let (mut database, places) = (self.database, named_databases(&words));
+        let numbers =
+            Option::<Vec<u64>>::from_iter(places.iter().map(|at| natural(words.get(*at)?).ok()));
+        let ends = numbers.as_deref().filter(|_| is_partial).and_then(|numbers| match *numbers {
+            [to] => Some([database, to]),
+            [one, other] => Some([one, other]),
+            _ => None,
+        });
+        if let Some(ends) = ends {
+            match ends.map(|it| databases.target(it)) {
+                [Some(from), Some(to)] => {
+                    for (at, target) in places.iter().rev().zip([to, from]) {
+                        words[*at] = target.to_string().into();
+                    }
+                    database = ends[0];
+                }
+                [Some(_), None] if name == b"move" => words = vec!["DEL".into(), words[1].clone()],
+                [Some(_), None] if name == b"copy" => return Ok(()),
+                [None, None] => return Ok(()),
+                _ => {
+                    let name = words[0].escape_ascii();
+                    store
+                        .complaints
+                        .add(format!("{name}: keys came from a database that is not copied"));
+                    return Ok(());
+                }
+            }
         }
         let Some(place) = store.place(database, "a command") else { return Ok(()) };
         store.apply(place, words)
     }
 }
 
-/// From which database to which a command brings keys, if it is one that can.
-fn databases(words: &Words, selected: u64) -> Option<[u64; 2]> {
-    let number = |at: usize| natural(words.get(at)?).ok();
+/// The places of a command's words that name databases. The last is the one that gets keys.
+fn named_databases(words: &Words) -> Vec<usize> {
     match &words[0].to_ascii_lowercase()[..] {
-        b"move" => Some([selected, number(2)?]),
+        b"move" => vec![2],
         b"copy" => {
-            Some([selected, number((3..words.len()).find(|at| is(&words[*at], "db"))? + 1)?])
+            Vec::from_iter((3..words.len()).find(|at| is(&words[*at], "db")).map(|at| at + 1))
         }
-        b"swapdb" => Some([number(1)?, number(2)?]),
-        _ => None,
+        b"swapdb" => vec![1, 2],
+        _ => Vec::new(),
     }
 }

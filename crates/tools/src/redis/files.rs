@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 /// Imports a file, a directory, or stdin for `-`.
 pub fn import(job: &Job, from: &str) -> Done {
-    let mut store = Store::new(job.options.clone(), None);
+    let mut store = Store::new(job.options.clone(), job.databases.clone());
     let loaded = load_all(job, &mut store, from);
     let finished = store.finish();
     loaded.and(finished)?;

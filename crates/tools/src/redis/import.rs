@@ -1,10 +1,11 @@
 //! `underpin import`: copies a running Redis ([`live`]) or its [`files`] into the cluster.
 
+use super::databases::{Databases, parse_pair};
 use super::ordered::Complaints;
 use super::source::Source;
 use super::{files, live};
 use crate::backup;
-use client::Options;
+use client::{Client, Command, Options};
 use cmdline::Done;
 use cmdline::address::Address;
 use cmdline::connect::Connect;
@@ -17,7 +18,7 @@ use std::time::Duration;
 
 /// Copy a running Redis or Valkey or its files, a MySQL, or a Kafka into the cluster
 ///
-/// Copies all databases, or the one that the URL names, with expiry times and functions. Users and
+/// Copies all databases, or those of the URL or --map, with expiry times and functions. Users and
 /// cached scripts are not copied. Of a Redis Cluster, all primaries are copied. A key of a type that
 /// Underpin lacks is named and skipped, and the exit code is then 1.
 ///
@@ -46,6 +47,10 @@ pub struct Import {
     /// Import even if the cluster has keys, and overwrite those with the same name
     #[arg(long)]
     pub merge: bool,
+    /// For Redis: copy the source's database FROM into the cluster's database TO, and no others;
+    /// may be repeated
+    #[arg(long, value_name = "FROM=TO", value_parser = parse_pair)]
+    pub map: Vec<(u64, u8)>,
     /// For TLS: the certificate authority of the source [default: --ca-file if the cluster is
     /// reached without TLS, or the system's authorities]
     #[arg(long, value_name = "FILE")]
@@ -59,6 +64,10 @@ pub struct Import {
     /// For mysql://: leave this database or table out; may be repeated
     #[arg(long, value_name = "NAME")]
     pub except: Vec<String>,
+    /// For mysql://: also copy the accounts that use the databases, with their passwords' hashes and
+    /// their privileges on them
+    #[arg(long)]
+    pub accounts: bool,
     /// For mysql://: only report what would be left out, stop the replica or prevent a way back
     #[arg(long)]
     pub check: bool,
@@ -103,6 +112,8 @@ pub struct Job {
     pub follows: bool,
     /// See `--merge`.
     pub merges: bool,
+    /// See `--map`.
+    pub databases: Databases,
     /// Signals as they come, and how many have come.
     signals: Mutex<(Receiver<()>, usize)>,
 }
@@ -136,9 +147,9 @@ pub fn run(args: &Import) -> Done {
         }
         false => None,
     };
-    if !args.merge && backup::has_keys(&options)? {
-        return Err(Failed::new(Exit::Conflict, "the cluster has keys already")
-            .help("import into a new cluster, or add --merge to overwrite keys of the same name"));
+    let databases = Databases::new(&args.map, source.as_ref().and_then(|it| it.address.database))?;
+    if !args.merge {
+        check_empty(&options, &databases)?;
     }
     let (sender, receiver) = channel();
     signals::watch(sender, Hangups::StopUnlessIgnored, || ())?;
@@ -148,12 +159,31 @@ pub fn run(args: &Import) -> Done {
         options: Options { timeout, rounds_max: u32::MAX >> 8, ..options },
         follows: args.follow,
         merges: args.merge,
+        databases,
         signals: Mutex::new((receiver, 0)),
     };
     match source {
         Some(source) => live::import(&job, &source),
         None => files::import(&job, &args.from),
     }
+}
+
+fn check_empty(options: &Options, databases: &Databases) -> Done {
+    let used = |what: String| {
+        Err(Failed::new(Exit::Conflict, format!("{what} has keys already")).help(
+            "choose empty databases with --map, or add --merge to overwrite keys of the same name",
+        ))
+    };
+    if !databases.is_partial() {
+        return if backup::has_keys(options)? { used("the cluster".into()) } else { Ok(()) };
+    }
+    for bucket in databases.targets() {
+        let mut client = Client::new(Options { bucket, ..options.clone() });
+        if client.call(&Command::read(["DBSIZE"])).map_err(Failed::call)?.integer() != Some(0) {
+            return used(format!("the cluster's database {bucket}"));
+        }
+    }
+    Ok(())
 }
 
 fn source(args: &Import, cluster: &Options) -> Result<Source, Failed> {

@@ -11,7 +11,6 @@ use super::ordered::Complaints;
 use super::primary::{Primary, Wire};
 use super::source::{Slots, Source};
 use super::store::Store;
-use crate::backup::DATABASES;
 use client::{Client, Command, Options};
 use cmdline::Done;
 use cmdline::progress::Progress;
@@ -102,11 +101,10 @@ fn check_slots(source: &Source, before: Option<&Slots>, primaries: &[Source]) ->
 impl Copies<'_> {
     /// Copies one primary, and starts again if it has lost the changes that are needed.
     fn copy(&self, source: &Source) -> Result<Copied, Failed> {
-        let only = source.address.database;
         say(&format!("requesting a full copy from the Redis at {}", source.address.endpoint));
         let mut primary = Primary::follow(source)?;
         loop {
-            let mut store = Store::new(self.job.options.clone(), only);
+            let mut store = Store::new(self.job.options.clone(), self.job.databases.clone());
             let mut changes = Changes::default();
             store.expect_commands();
             let end = self.attempt(source, &primary, &mut store, &mut changes);
@@ -123,7 +121,7 @@ impl Copies<'_> {
             primary = Primary::follow(source).map_err(|failed| lost(&failed.what))?;
             say(&format!("the Redis was lost: {why}; starting again"));
             self.behind.store(1, Relaxed);
-            for bucket in (0..DATABASES).filter(|at| only.is_none_or(|it| it == u64::from(*at))) {
+            for bucket in self.job.databases.targets() {
                 let mut client = Client::new(Options { bucket, ..self.job.options.clone() });
                 client.call(&Command::repeatable(["FLUSHDB"])).map_err(Failed::call)?;
             }

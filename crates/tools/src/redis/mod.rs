@@ -1,6 +1,7 @@
 //! `underpin import` and `underpin export`: from Redis, and back.
 
 mod changes;
+mod databases;
 mod expiries;
 mod export;
 mod files;

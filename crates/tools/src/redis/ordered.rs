@@ -8,9 +8,11 @@
 use super::pieces::Words;
 use super::store::shown;
 use base::Bytes;
+use base::key::VALUE_BYTES_MAX;
 use client::{Client, Command, Error, ErrorCode, Options, Value};
 use kit::cli::report::{Exit, Failed, say};
 use state::keyspace::spec::NO_SCRIPT;
+use state::redis::args::is;
 use state::redis::table;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -164,7 +166,10 @@ impl Ordered {
         complaints: &mut Complaints,
     ) -> Result<(), Failed> {
         let head: Words = words.iter().take(2).cloned().collect();
-        let numbered = table::find(&words).is_some();
+        // A numbered request has no room for a large string, and storing one again does no harm.
+        let is_large = words.iter().map(Bytes::len).sum::<usize>() > VALUE_BYTES_MAX
+            && ["set", "mset", "restore"].iter().any(|name| is(&words[0], name));
+        let numbered = table::find(&words).is_some() && !is_large;
         let answer = match numbered {
             true => self.client(database)?.call(&Command::write(words)),
             // What is about no key takes no number; again, it does no harm.

@@ -1,5 +1,6 @@
 //! Stores the keys of an RDB file, and the commands that follow them, in the cluster.
 
+use super::databases::Databases;
 use super::expiries::Expiries;
 use super::ordered::{Complaints, Ordered};
 use super::pieces::{Words, commands};
@@ -24,8 +25,8 @@ const WINDOW_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub struct Store {
     options: Options,
-    /// The only database that is wanted.
-    pub only: Option<u64>,
+    /// Where the keys go.
+    pub databases: Databases,
     /// Present if commands follow the keys, which may then not expire by themselves.
     expiries: Option<Expiries>,
     /// How far the cluster's clock is ahead of this machine's.
@@ -65,11 +66,11 @@ struct Open {
 
 impl Store {
     /// Nothing is stored yet.
-    pub fn new(options: Options, only: Option<u64>) -> Store {
+    pub fn new(options: Options, databases: Databases) -> Store {
         Store {
             ordered: Ordered::new(options.clone()),
             options,
-            only,
+            databases,
             expiries: None,
             clock_offset_ms: 0,
             clients: BTreeMap::new(),
@@ -231,7 +232,7 @@ impl Store {
             }
             Part::About(..) => Ok(()),
             Part::Foreign(key) => {
-                if self.only.is_none_or(|only| only == key.database) {
+                if self.databases.is_wanted(key.database) {
                     let (name, kind) = (shown(&key.name), key.kind);
                     self.complaints.add(format!("{name}: skipped, Underpin lacks the type {kind}"));
                 }
@@ -242,11 +243,8 @@ impl Store {
 
     /// Where a database's keys go, if they are wanted.
     pub fn place(&mut self, database: u64, what: &str) -> Option<u8> {
-        if self.only.is_some_and(|only| only != database) {
-            return None;
-        }
-        let place = u8::try_from(database).ok().filter(|place| *place < DATABASES);
-        if place.is_none() {
+        let place = self.databases.target(database);
+        if place.is_none() && self.databases.is_wanted(database) {
             self.complaints.add(format!("{what}: database {database}, and there are {DATABASES}"));
         }
         place

@@ -101,6 +101,43 @@ fn keys_keep_their_expiry_however_an_import_ends() {
 }
 
 #[test]
+fn two_servers_go_into_databases_of_their_own() {
+    let (target, first, second) =
+        (Target::start(1), Redis::start(&NO_DELAY), Redis::start(&NO_DELAY));
+    run(first.address, "SET k first");
+    run(second.address, "SET k second; SELECT 1; SET k one; SELECT 2; SET unwanted v");
+    let url = format!("redis://{}", second.address);
+    target.ends_with(0, &[&format!("redis://{}", first.address)]);
+    let mut command = Command::new(place::underpin());
+    command.args(["import", &url, "--map=1=0", "--endpoint", &target.address.to_string()]);
+    let said = String::from_utf8(command.output().unwrap().stderr).unwrap();
+    assert!(said.contains("database 0 has keys already"), "{said}");
+
+    let mut command = Command::new(place::underpin());
+    command.args(["import", &url, "--map=0=5", "--map=1=4", "--follow"]);
+    command.args(["--endpoint", &target.address.to_string()]);
+    let mut import = Process::start(&mut command, &target.folder.join("second.log"));
+    wait::until("the import", wait::READY, || import.log().contains("caught up").then_some(()));
+    let keys = |database: u8| {
+        let all = run(target.address, &format!("SELECT {database}; KEYS *"));
+        let mut names = Vec::from_iter(all.items().iter().map(Reply::text));
+        names.sort();
+        names.join(" ")
+    };
+    assert_eq!(run(target.address, "SELECT 5; GET k").text(), "second");
+    assert_eq!([keys(4), keys(2)], ["k", ""]);
+    run(second.address, "FLUSHALL; SET a 1 EX 5000; SET b 1; SET c 1; SET d 1; MOVE a 1; MOVE b 2");
+    run(second.address, "COPY c e DB 1; COPY c f DB 2; SELECT 2; FLUSHDB; SWAPDB 1 0");
+    run(second.address, &format!("SET large {}", "x".repeat(5 << 20)));
+    import.signal("INT");
+    assert_eq!(import.wait(wait::READY).code(), Some(0), "{}", import.log());
+    assert_eq!([0, 1, 2, 4, 5].map(keys), ["k", "", "", "c d", "a e large"]);
+    assert_eq!(run(target.address, "GET k").text(), "first");
+    assert!(number(target.address, "SELECT 5; TTL a") > 4000);
+    assert_eq!(number(target.address, "SELECT 5; STRLEN large"), 5 << 20);
+}
+
+#[test]
 fn a_refused_command_is_reported_while_following() {
     let (target, redis) = (Target::start(1), Redis::start(&NO_DELAY));
     run(redis.address, "ACL SETUSER ann on");

@@ -8,6 +8,7 @@ mod generated;
 mod handover;
 mod keyless;
 mod large;
+mod large_rows;
 mod logged;
 mod lost_source;
 mod migration;
@@ -16,6 +17,7 @@ mod restored;
 mod search;
 mod servers;
 mod standby;
+mod tenants;
 mod tools;
 mod upgrade;
 

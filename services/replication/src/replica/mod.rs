@@ -45,6 +45,7 @@ pub use client::triggers::Triggers;
 pub use failover::fence::{FormerSource, FormerState};
 pub use failover::handover::Handover;
 pub use forwarding::{Answer, Upstream};
+pub use import::accounts::Account;
 pub use import::copy::{Copied, Copier};
 pub use import::programs::ProgramParts;
 pub use import::semantics::is_compared;

@@ -5,14 +5,15 @@ use crate::replica::client::connection::{Connection, Flavor};
 use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::{coverage, triggers};
-use crate::replica::failover::fence;
+use crate::replica::failover::{fence, shared};
 use crate::replica::import::copy::Copier;
 use crate::replica::import::plan::Plan;
 use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::Target;
-use crate::replica::import::{mariadb, stale};
+use crate::replica::import::{accounts, large_rows, mariadb, stale};
 use crate::replica::store::progress::Import;
 use crate::{GtidSet, Identity};
+use kit::ClusterVersion;
 use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,10 +49,13 @@ impl Copier<'_> {
         }
         let connection = &mut self.connection;
         let is_imported = |name: &String| plan.databases.iter().any(|it| it.0 == *name);
-        for name in stale::passed_by(connection, target, is_imported).await? {
+        let moved = shared::read_only_databases(connection).await?.unwrap_or_default();
+        let is_current = |name: &String| is_imported(name) || moved.contains(name);
+        for name in stale::passed_by(connection, target, is_current).await? {
             let effect = format!(
                 "the database {name} is on both sides, and this import moves the position past \
-                 its changes; to follow it too, drop it here and import all databases together"
+                 its changes. That is right if it has moved here. To follow it too, drop it here \
+                 and import all databases together"
             );
             report.add("POSITION", &name, effect);
         }
@@ -86,7 +90,26 @@ impl Copier<'_> {
             );
             report.add("PRIVILEGE", needed, effect);
         }
-        report.add_privileges(connection).await?;
+        report.add_privileges(connection, filter).await?;
+        let version = self.replica.db.cluster_version();
+        if version < ClusterVersion::V0_4 {
+            let effect = "until the cluster's upgrade is finalized, following a source makes all \
+                          databases here read-only";
+            report.add("UPGRADE", "read_only", effect);
+        }
+        let bytes_max = sql_store::value_bytes_max(version);
+        for item in plan.tables() {
+            let table = dotted(&item.object.name);
+            target.report(format!("looking for large rows in {table}"));
+            for row in large_rows::find(connection, item, bytes_max).await? {
+                let effect = format!(
+                    "{table} has {row}, and a row here has at most {bytes_max}; shorten it, or \
+                     leave the table out"
+                );
+                report.add("ROW", &table, effect);
+            }
+        }
+        report.add_accounts(connection, &plan).await?;
         let own = Identity::load(&self.replica.store).await?;
         if coverage::follows_another(connection, &own).await? {
             let effect = format!("a switchover is refused, because {}", coverage::FOLLOWS_ANOTHER);
@@ -190,11 +213,25 @@ impl Report {
         }
         for definer in BTreeSet::from_iter(plan.copied_programs().map(|it| &it.definer)) {
             let effect = format!(
-                "stored programs run as {definer}; users are not copied, so give the cluster that \
-                 user with its privileges before you write to it"
+                "stored programs run as {definer}; unless --accounts copies that user, create \
+                 it here with its privileges before you write to the cluster"
             );
             self.add("DEFINER", definer, effect);
         }
+    }
+
+    async fn add_accounts(&mut self, connection: &mut Connection, plan: &Plan) -> Result<()> {
+        let databases = Vec::from_iter(plan.databases.iter().map(|it| it.0.clone()));
+        // Copying them reports why they cannot be read.
+        for account in answered(accounts::list(connection, &databases).await)?.unwrap_or_default() {
+            let name = account.quoted();
+            let effect = match &account.problem {
+                Some(problem) => format!("the account {name} cannot be copied: {problem}"),
+                None => format!("the account {name} uses these databases; --accounts copies it"),
+            };
+            self.add("ACCOUNT", &name, effect);
+        }
+        Ok(())
     }
 
     /// The settings with which the source cannot be followed.
@@ -229,11 +266,18 @@ impl Report {
     }
 
     /// The privileges that the steps after the copy need.
-    async fn add_privileges(&mut self, connection: &mut Connection) -> Result<()> {
+    async fn add_privileges(&mut self, connection: &mut Connection, filter: &Filter) -> Result<()> {
         if triggers::grants(connection, "REPLICATION SLAVE").await?.is_some() {
             let effect = "the user lacks REPLICATION SLAVE, so the source cannot be followed, and \
                           the copy cannot notice tables that are renamed meanwhile";
             self.add("PRIVILEGE", "REPLICATION SLAVE", effect);
+        }
+        if filter.is_selective() {
+            if let Err(why) = shared::writable_databases(connection, filter).await? {
+                let effect = format!("a switchover is refused, because {}", why.message);
+                self.add("SWITCHOVER", "read only", effect);
+            }
+            return Ok(());
         }
         let questions = [
             ("PROCESS", "SELECT 1 FROM information_schema.innodb_trx LIMIT 1"),

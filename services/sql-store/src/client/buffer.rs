@@ -7,7 +7,7 @@
 use crate::client::events::{EncodedEvents, EventEncoder, EventLog};
 use crate::layout::{KeyWrite, fits, size};
 use crate::spill::{Directory, Merged, Record, Runs};
-use crate::{Direction, KEY_BYTES_MAX, Result, VALUE_BYTES_MAX};
+use crate::{Direction, KEY_BYTES_MAX, MESSAGE_BYTES_MAX, Result};
 use crate::{EVENT_BYTES_MAX, KEPT_BYTES_MAX, TRANSACTION_BYTES_MAX};
 use base::KeyRange;
 use bytes::Bytes;
@@ -50,7 +50,6 @@ pub struct Buffer {
 impl Buffer {
     pub fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
         fits("key", key.len(), KEY_BYTES_MAX)?;
-        fits("value", value.as_ref().map_or(0, Bytes::len), VALUE_BYTES_MAX)?;
         let write = (key, value);
         self.make_room(size(&write))?;
         self.write_bytes += size(&write);
@@ -60,6 +59,7 @@ impl Buffer {
     }
 
     pub fn enqueue(&mut self, queue: &[u8], message: Bytes) -> Result<()> {
+        fits("value", message.len(), MESSAGE_BYTES_MAX)?;
         self.write(
             crate::layout::queue::uncommitted_key(queue, self.savepoint().writes),
             Some(message),

@@ -8,7 +8,7 @@ pub(super) const FORMAT: u8 = 1;
 /// The same if the rest is such a value, compressed with LZ4.
 const COMPRESSED: u8 = 2;
 /// No value is longer.
-const PLAIN_BYTES_MAX: usize = 8 << 20;
+const PLAIN_BYTES_MAX: usize = 20 << 20;
 
 pub type Decoded<T> = Result<T, DecodeError>;
 

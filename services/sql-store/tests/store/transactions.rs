@@ -443,7 +443,7 @@ fn a_transaction_of_100_mb_commits_and_small_deletes_can_replace_it() {
         delete.commit().await.unwrap();
         assert_eq!(all(&reader).await.iter().filter(|(_, found)| *found == value).count(), 1_000);
         assert_eq!(all(&store.begin(RepeatableRead)).await, []);
-        let refused = reader.put(b("k"), vec![0; 4 << 20].into());
+        let refused = reader.put(b("k"), vec![0; 17 << 20].into());
         assert!(matches!(refused, Err(Error::TooLarge { what: "value", .. })));
     });
 }

@@ -57,6 +57,16 @@ impl Edit {
         &self.txn
     }
 
+    /// The database of each definition that it changes.
+    pub fn changed_databases(&self) -> impl Iterator<Item = &str> {
+        self.changed.iter().filter_map(|key| match key {
+            Key::Database(name) => Some(name.as_str()),
+            Key::Object(name) => Some(name.database.as_str()),
+            Key::Program(key) => Some(key.database.as_str()),
+            Key::Global(_) => None,
+        })
+    }
+
     pub fn put(&mut self, record: Record) -> Result<()> {
         let key = record.key();
         self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;

@@ -35,6 +35,8 @@ pub struct Import<'a> {
     pub only_checks: bool,
     /// Whether it goes on past what may give other results here.
     pub accepts_uncertain: bool,
+    /// Whether the accounts of the databases are copied too.
+    pub copies_accounts: bool,
     /// The databases and the tables, as `database.table`, to copy. Without any, all are copied.
     pub only: &'a [String],
     /// Those to leave out.
@@ -75,7 +77,7 @@ impl Import<'_> {
         conclude(&copied?)
     }
 
-    /// Returns the tables that are left out.
+    /// Returns the tables and the accounts that are left out.
     fn check_and_copy(&self, cluster: &Cluster, filter: Option<&str>) -> Result<Vec<Row>, Failed> {
         // An import that is resumed may have had another filter.
         if filter.is_some() || cluster.is_importing()? {
@@ -87,10 +89,13 @@ impl Import<'_> {
         }
         let copy = accepting("COPY FROM REPLICATION SOURCE", self.accepts_uncertain);
         let tables = self.watch(cluster, &copy, self.is_interrupted)?;
-        let (left_out, tables): (Vec<_>, Vec<_>) =
+        let (mut left_out, tables): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|it| it.get("Error").is_some_and(|it| !it.is_empty()));
         let rows: u64 = tables.iter().filter_map(|table| table["Rows"].parse::<u64>().ok()).sum();
         report::put(&format!("copied {} tables with {rows} rows", tables.len()))?;
+        if self.copies_accounts {
+            left_out.extend(copy_accounts(cluster)?);
+        }
         if self.follows
             && let Err(failed) = conclude(&left_out)
         {
@@ -103,11 +108,13 @@ impl Import<'_> {
     fn check(&self, cluster: &Cluster) -> Result<(), Failed> {
         let (mut fatal, follows) = (Vec::new(), self.follows || self.only_checks);
         let mut is_uncertain = false;
-        for finding in cluster.rows("CHECK REPLICATION SOURCE")? {
+        for finding in self.watch(cluster, "CHECK REPLICATION SOURCE", self.is_interrupted)? {
             let (kind, effect) = (&finding["Kind"], finding["Effect"].clone());
             match kind.as_str() {
-                "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" if !follows => {}
-                "SETTING" | "DATABASE" | "FILTER" => fatal.push(effect),
+                "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" | "UPGRADE" if !follows => {}
+                "ACCOUNT" if self.copies_accounts && !self.only_checks => {}
+                "ACCOUNT" => report::say(&effect),
+                "SETTING" | "DATABASE" | "FILTER" | "ROW" => fatal.push(effect),
                 "TABLE" if self.only_checks => fatal.push(effect),
                 "MEANING" if !self.accepts_uncertain => {
                     fatal.push(effect);
@@ -262,11 +269,25 @@ fn rules(verb: &str, database: Option<&str>, names: &[String]) -> String {
     format!("REPLICATE_{verb}_DB = ({databases}), REPLICATE_{verb}_TABLE = ({tables})")
 }
 
-/// Fails if tables are left out.
+/// Returns the accounts that are left out.
+fn copy_accounts(cluster: &Cluster) -> Result<Vec<Row>, Failed> {
+    let all = cluster.rows("COPY ACCOUNTS FROM REPLICATION SOURCE")?;
+    let (copied, left_out): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|it| it["Error"].is_empty());
+    for row in copied.iter().filter(|row| !row["Warning"].is_empty()) {
+        report::say(&format!("warning: the account {}: {}", row["Account"], row["Warning"]));
+    }
+    report::put(&format!("copied {} accounts", copied.len())).map(|()| left_out)
+}
+
+/// Fails if tables or accounts are left out.
 fn conclude(left_out: &[Row]) -> Result<(), Failed> {
-    let failed = Failed::new(Exit::No, format!("{} tables were left out", left_out.len()));
-    let name = |failed: Failed, row: &Row| {
-        failed.line("table", format!("{}: {}", row["Table"], row["Error"]))
+    let has_accounts = left_out.iter().any(|row| row.contains_key("Account"));
+    let what = if has_accounts { "tables or accounts" } else { "tables" };
+    let failed = Failed::new(Exit::No, format!("{} {what} were left out", left_out.len()));
+    let name = |failed: Failed, row: &Row| match row.get("Account") {
+        Some(account) => failed.line("account", format!("{account}: {}", row["Error"])),
+        None => failed.line("table", format!("{}: {}", row["Table"], row["Error"])),
     };
     if left_out.is_empty() { Ok(()) } else { Err(left_out.iter().fold(failed, name)) }
 }

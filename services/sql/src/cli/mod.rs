@@ -36,7 +36,7 @@ pub const SQL: Command = Command { grammar: Sql::command, connects: true, run };
 struct Sql {
     /// The statements, separated by semicolons. Without them, they are read from standard input.
     /// The word `promote` makes a replica writable after its source is lost. The word
-    /// `switchover` first compares the tables and makes the source read-only
+    /// `switchover` first compares the tables and makes them read-only on the source
     statements: Option<String>,
     /// The default database
     #[arg(long, short = 'D')]

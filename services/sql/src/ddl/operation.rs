@@ -5,6 +5,7 @@ use crate::binlog;
 use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
 use crate::session::Session;
 use crate::session::lock_order::LockOrder;
+use crate::session::replication::protection;
 use crate::syntax::change::Change;
 use crate::views;
 use sql_query::schema::{Table, TableId, TableName};
@@ -39,9 +40,7 @@ impl<'a> Operation<'a> {
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
         self.lock_during(None, &wanted).await?;
         let names = wanted(&self.session.catalog);
-        names
-            .iter()
-            .try_for_each(|name| crate::session::replication::importing::check(self.session, name))
+        names.iter().try_for_each(|name| protection::check(self.session, &name.database))
     }
 
     /// The same for a statement that does not wait for its own rebuild.
@@ -143,6 +142,7 @@ impl<'a> Operation<'a> {
         database: Option<String>,
         text: &[u8],
     ) -> Result<()> {
+        edit.changed_databases().try_for_each(|name| protection::check(self.session, name))?;
         binlog::definition(self.session, self.cx, edit.transaction(), (database, text)).await?;
         edit.commit().await?;
         // The statement has succeeded, and the next one catches up if this fails.

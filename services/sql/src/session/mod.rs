@@ -13,7 +13,7 @@
 //! | `templates` | the statements that were sent as text, with their plans |
 //! | `programs` | the stored programs that run, with their variables |
 //! | `binlog` | what the session keeps for recording its changes |
-//! | `replication` | where replicated changes come from, the marks of an import, and the connection for forwarded writes |
+//! | `replication` | where replicated changes come from, the databases that clients may not change, and the connection for forwarded writes |
 //! | `work` | what is counted for the digests and for the analyzer |
 
 pub mod binlog;
@@ -367,6 +367,12 @@ impl Session {
         let option = match () {
             () if user.caller().is_none() => return Ok(()),
             () if is_on("super_read_only") => "super-read-only",
+            // Forwarding sends a whole transaction to the source, so none may write here.
+            () if self.catalog.globals.contains_key(self::replication::source_link::SWITCH)
+                && self::replication::protection::has_followed(&self.catalog) =>
+            {
+                "replica-forward-writes"
+            }
             () if is_on("read_only") && !user.may_on_server(&access::CONNECTIONS) => "read-only",
             () => return self.locks.check_not_frozen(),
         };

@@ -461,7 +461,7 @@ pub async fn check_access_mode(session: &mut Session, statement: &Statement) -> 
         Statement::Definition(Definition::DropTables { temporary, .. }) => (!temporary, true),
         Statement::Definition(_)
         | Statement::Account(_)
-        | Statement::Transfer(Transfer::Copy { .. })
+        | Statement::Transfer(Transfer::Copy { .. } | Transfer::CopyAccounts)
         | Statement::Replication(Command::Changefeed(_))
         | Statement::Maintain(Maintenance::Optimize | Maintenance::Repair, _) => (true, true),
         Statement::LockTables(tables) => {

@@ -5,6 +5,7 @@ use crate::builtins::variables::{global_value, session_value};
 use crate::catalog::Edit;
 use crate::catalog::stored::{Key, Record};
 use crate::schema::expression::check_division_digits;
+use crate::session::replication::protection;
 use crate::session::{Session, WRITERS_LOCK};
 use crate::syntax::set::{Assignment, Scope, Source};
 use crate::variables::definitions::{self, Definition, VarScope};
@@ -227,6 +228,9 @@ pub async fn store_globals(
         session.process.interruptible(locked).await?.map_err(sql_query::store_error)?;
     }
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
+    if values.contains(&("super_read_only", false.into())) {
+        protection::release_followed(&mut edit)?;
+    }
     for (name, value) in values {
         match value == definitions::find(name)?.default_value() {
             true => edit.remove(Key::Global(name.into()))?,

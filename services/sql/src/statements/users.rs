@@ -3,9 +3,9 @@
 use super::accounts::{Accounts, failed};
 use super::roles;
 use crate::access;
-use crate::syntax::account::{Identified, Options, Password, Roles, User};
+use crate::syntax::account::{Identified, Options, Password, Roles, SecondPassword, User};
 use crate::users::{self, ANY_HOST, Account, Directory, hosts, rule};
-use kit::{Credentials, Denied, LoginKind, UserChange};
+use kit::{ClusterVersion, Credentials, Denied, KeptPassword, LoginKind, MysqlHash, UserChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Error, Level, Result};
 use std::collections::BTreeSet;
@@ -62,6 +62,10 @@ pub async fn create(
         change.password = match password {
             _ if options.is_role => None,
             Some(Password::Given(password)) => Some(password.clone().into()),
+            Some(Password::Hash(hash)) => {
+                change.mysql_hash = Some(storable(accounts, hash)?);
+                None
+            }
             Some(Password::Hidden) => Some(unknown_password(accounts, user)?.into()),
             Some(Password::Omitted) | None => Some(Default::default()),
         };
@@ -79,7 +83,7 @@ pub async fn alter(
     options: &Options,
 ) -> Result<()> {
     let (directory, mut changes) = (accounts.read(), Vec::new());
-    for Identified { user, password, replaced } in users {
+    for Identified { user, password, replaced, second } in users {
         let found = accounts.find(&directory, user);
         let is_own = found.is_some_and(|it| accounts.is_own(it));
         let only_password = matches!(password, Some(Password::Given(_))) && options.is_empty();
@@ -89,7 +93,7 @@ pub async fn alter(
                 options,
                 Options { requires_tls: None, is_locked: None, max_connections: None, .. }
             );
-        if !(is_own && (only_password || only_roles)) {
+        if !(is_own && (only_password || only_roles)) || second.is_some() {
             accounts.require_administrator()?;
         }
         let Some(account) = found else {
@@ -105,6 +109,10 @@ pub async fn alter(
                 check_new_password(accounts, account, password)?;
                 Some(password.clone().into())
             }
+            Some(Password::Hash(hash)) => {
+                change.mysql_hash = Some(storable(accounts, hash)?);
+                None
+            }
             Some(Password::Hidden) if !accounts.users.has_password(account).await => {
                 Some(unknown_password(accounts, user)?.into())
             }
@@ -117,6 +125,7 @@ pub async fn alter(
             }
             _ => None,
         };
+        keep_second_password(accounts, account, *second, &mut change).await?;
         if let Some(chosen) = &options.default_roles {
             roles::set_defaults(accounts, &directory, account, chosen, &mut change)?;
         }
@@ -263,9 +272,56 @@ fn warn_of_administrator(accounts: &Accounts<'_>, account: &Account) {
     }
 }
 
+/// A node of the previous release could not check a password against a hash.
+fn storable(accounts: &Accounts<'_>, hash: &MysqlHash) -> Result<MysqlHash> {
+    if accounts.users.context.cluster_version() < ClusterVersion::V0_4 {
+        return Err(Error::unsupported("hashed passwords before the upgrade is finalized"));
+    }
+    Ok(hash.clone())
+}
+
+/// Adds to a change which password stays beside its new one. As in MySQL, a second password lasts
+/// until it is discarded, another is retained, or the first is removed.
+async fn keep_second_password(
+    accounts: &Accounts<'_>,
+    account: &Account,
+    second: Option<SecondPassword>,
+    change: &mut UserChange,
+) -> Result<()> {
+    let is_removed = change.password.as_ref().is_some_and(|it| it.is_empty());
+    let is_set = change.mysql_hash.is_some() || change.password.is_some() && !is_removed;
+    let (name, has_second) = (account.quoted(), account.has(users::RETAINED));
+    match second {
+        Some(SecondPassword::Retain) if !accounts.users.has_password(account).await => {
+            let message =
+                format!("Empty password can not be retained as second password for user {name}.");
+            return Err(Error::new(3878, message));
+        }
+        Some(SecondPassword::Retain) if !is_set => {
+            let message = format!(
+                "Current password can not be retained for user {name} because new password is empty."
+            );
+            return Err(Error::new(3895, message));
+        }
+        Some(SecondPassword::Retain) => {
+            change.kept_password = Some(KeptPassword::Newest);
+            change.grant.push(users::RETAINED.into());
+        }
+        Some(SecondPassword::Discard) if has_second => {
+            change.kept_password = Some(KeptPassword::Newest);
+            change.revoke.push(users::RETAINED.into());
+        }
+        None if has_second && is_set => change.kept_password = Some(KeptPassword::Previous),
+        None if has_second && is_removed => change.revoke.push(users::RETAINED.into()),
+        _ => {}
+    }
+    Ok(())
+}
+
 /// A password that nobody knows.
 fn unknown_password(accounts: &Accounts<'_>, user: &User) -> Result<Vec<u8>> {
-    let message = format!("{user} cannot log in until it gets a password; hashes are not copied");
+    let message =
+        format!("{user} cannot log in until it gets a password; a cluster shows no hashes");
     accounts.cx.record(Level::Warning, Error::new(1235, message));
     let mut bytes = [0; 32];
     let filled = SystemRandom::new().fill(&mut bytes);

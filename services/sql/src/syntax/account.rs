@@ -4,6 +4,7 @@ use super::cursor::{Cursor, bare_word};
 use super::program::Kind;
 use crate::text::quote_name;
 use crate::users::{ANY_HOST, HIDDEN_PASSWORD};
+use kit::MysqlHash;
 use sql_query::syntax::Token;
 use sql_types::{Error, Result};
 use std::fmt;
@@ -31,10 +32,21 @@ pub struct Identified {
     pub password: Option<Password>,
     /// The present password, after REPLACE.
     pub replaced: Option<Vec<u8>>,
+    pub second: Option<SecondPassword>,
+}
+
+/// What happens to an account's second password.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum SecondPassword {
+    /// RETAIN CURRENT PASSWORD.
+    Retain,
+    /// DISCARD OLD PASSWORD.
+    Discard,
 }
 
 pub enum Password {
     Given(Vec<u8>),
+    Hash(MysqlHash),
     /// What SHOW CREATE USER has in place of a hash.
     Hidden,
     /// The statement names only a plugin.
@@ -136,8 +148,9 @@ pub fn create(cursor: &mut Cursor) -> Result<Account> {
 /// Reads what follows CREATE ROLE.
 pub fn create_role(cursor: &mut Cursor) -> Result<Account> {
     let if_not_exists = cursor.take("IF NOT EXISTS");
-    let users =
-        cursor.list(|it| Ok(Identified { user: user(it)?, password: None, replaced: None }))?;
+    let users = cursor.list(|it| {
+        Ok(Identified { user: user(it)?, password: None, replaced: None, second: None })
+    })?;
     let options = Options { is_role: true, is_locked: Some(true), ..Options::default() };
     Ok(Account::Create { users, if_not_exists, options })
 }
@@ -145,7 +158,14 @@ pub fn create_role(cursor: &mut Cursor) -> Result<Account> {
 /// Reads what follows ALTER USER.
 pub fn alter(cursor: &mut Cursor) -> Result<Account> {
     let if_exists = cursor.take("IF EXISTS");
-    let users = cursor.list(identified)?;
+    let users = cursor.list(|cursor| {
+        let named = identified(cursor)?;
+        let second = match named.password {
+            Some(_) => retained(cursor),
+            None => cursor.take("DISCARD OLD PASSWORD").then_some(SecondPassword::Discard),
+        };
+        Ok(Identified { second, ..named })
+    })?;
     Ok(Account::Alter { users, if_exists, options: options(cursor)? })
 }
 
@@ -166,7 +186,8 @@ pub fn set_password(cursor: &mut Cursor) -> Result<Account> {
     let user = if cursor.take("FOR") { user(cursor)? } else { User::CURRENT };
     cursor.expect_token(&Token::Eq)?;
     let password = Some(Password::Given(cursor.bytes()?));
-    let users = vec![Identified { user, password, replaced: replaced(cursor)? }];
+    let users =
+        vec![Identified { user, password, replaced: replaced(cursor)?, second: retained(cursor) }];
     Ok(Account::Alter { users, if_exists: false, options: Options::default() })
 }
 
@@ -242,7 +263,12 @@ fn roles(cursor: &mut Cursor) -> Result<Roles> {
 }
 
 fn identified(cursor: &mut Cursor) -> Result<Identified> {
-    Ok(Identified { user: user(cursor)?, password: password(cursor)?, replaced: replaced(cursor)? })
+    let (user, password) = (user(cursor)?, password(cursor)?);
+    Ok(Identified { user, password, replaced: replaced(cursor)?, second: None })
+}
+
+fn retained(cursor: &mut Cursor) -> Option<SecondPassword> {
+    cursor.take("RETAIN CURRENT PASSWORD").then_some(SecondPassword::Retain)
 }
 
 fn replaced(cursor: &mut Cursor) -> Result<Option<Vec<u8>>> {
@@ -308,20 +334,35 @@ fn password(cursor: &mut Cursor) -> Result<Option<Password>> {
     if !cursor.take("IDENTIFIED") {
         return Ok(None);
     }
+    let mut is_native = true;
     if cursor.take("WITH") {
-        let plugin = cursor.word_or_string()?.to_lowercase();
-        if !matches!(&*plugin, "caching_sha2_password" | "mysql_native_password") {
-            return Err(Error::unsupported(format!("the authentication plugin {plugin}")));
-        }
+        is_native = match &*cursor.word_or_string()?.to_lowercase() {
+            "mysql_native_password" => true,
+            "caching_sha2_password" => false,
+            plugin => {
+                return Err(Error::unsupported(format!("the authentication plugin {plugin}")));
+            }
+        };
     }
-    match cursor.take_any(&["AS", "BY RANDOM", "BY"]) {
+    match cursor.take_any(&["AS", "BY PASSWORD", "BY RANDOM", "BY"]) {
         None => Ok(Some(Password::Omitted)),
         Some("BY") => Ok(Some(Password::Given(cursor.bytes()?))),
-        Some("AS") if cursor.string().is_ok_and(|it| it == HIDDEN_PASSWORD) => {
-            Ok(Some(Password::Hidden))
-        }
-        Some(_) => Err(Error::unsupported("hashed and random passwords")),
+        Some("BY RANDOM") => Err(Error::unsupported("random passwords")),
+        Some(_) => hash(cursor, is_native).map(Some),
     }
+}
+
+fn hash(cursor: &mut Cursor, is_native: bool) -> Result<Password> {
+    let literal = cursor.literal()?;
+    let text = literal.as_bytes().ok_or_else(|| cursor.error())?;
+    if text.is_empty() {
+        return Ok(Password::Omitted);
+    } else if text == HIDDEN_PASSWORD {
+        return Ok(Password::Hidden);
+    }
+    let hash = MysqlHash::parse(text).filter(|hash| hash.is_native() == is_native);
+    let malformed = || Error::new(1827, "The password hash doesn't have the expected format.");
+    hash.map(Password::Hash).ok_or_else(malformed)
 }
 
 fn privilege(cursor: &mut Cursor) -> Result<String> {

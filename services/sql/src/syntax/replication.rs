@@ -63,6 +63,7 @@ pub enum Transfer {
     Copy {
         accepts_uncertain: bool,
     },
+    CopyAccounts,
     Compare,
     /// With the options that say how the replica is reached.
     CompareReplica(Vec<(String, Value)>),
@@ -95,6 +96,8 @@ fn transfer(cursor: &mut Cursor) -> Result<Option<Transfer>> {
         Transfer::Check
     } else if cursor.take("COPY FROM REPLICATION SOURCE") {
         Transfer::Copy { accepts_uncertain: cursor.take("ACCEPT UNCERTAIN") }
+    } else if cursor.take("COPY ACCOUNTS FROM REPLICATION SOURCE") {
+        Transfer::CopyAccounts
     } else if cursor.take("COMPARE WITH REPLICATION SOURCE") {
         Transfer::Compare
     } else if cursor.take("SWITCHOVER") {

@@ -12,6 +12,8 @@
 //! | `mysql:require:ssl`, `mysql:account:locked` | REQUIRE SSL, and ACCOUNT LOCK, which all protocols obey |
 //! | `mysql:account:role` | it is a role |
 //! | `mysql:role:USER`, `mysql:defaultrole:USER` | it has this role, and activates it at login |
+//! | `mysql:password:retained` | the password before its newest is a second one, which a change keeps |
+//! | `mysql:copiedfrom:ADDRESS` | an import has copied it from this server |
 //!
 //! MySQL can have several accounts of one name. The first is the user of that name, and each further
 //! one is a user `NAME@HOST`, with a password and privileges of its own.
@@ -38,6 +40,8 @@ pub const DEFAULT_ROLE: &str = "mysql:defaultrole:";
 pub const REQUIRES_TLS: &str = "mysql:require:ssl";
 pub const LOCKED: &str = "mysql:account:locked";
 pub const IS_ROLE: &str = "mysql:account:role";
+pub const RETAINED: &str = "mysql:password:retained";
+pub const COPIED_FROM: &str = "mysql:copiedfrom:";
 pub const ANY_HOST: &str = "%";
 
 /// Stands for every password in SHOW CREATE USER and `mysql.user`. MySQL takes it for a hash that

@@ -1,16 +1,19 @@
 //! The login: the server's greeting, and the check of the client's proof.
 //!
 //! The cluster stores a verifier for both of MySQL's password methods. So `caching_sha2_password`
-//! always takes its fast path, and a password is never sent, neither through TLS nor with RSA.
+//! takes its fast path, and no password is sent. An account that has only a hash from MySQL must use that
+//! hash's method, and may need a [full login](super::full_login).
 
+use super::full_login;
 use super::handshake::{self, CACHING_SHA2, Capabilities, Login, NATIVE, Nonce};
 use super::packet::Packets;
 use super::reply;
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::users::{Account, LOCKED};
+use bytes::Bytes;
 use kit::quota::{Exceeded, Limit};
-use kit::{Caller, Connection, Credentials, Denied};
+use kit::{Caller, Connection, Credentials, Denied, KeptPassword, UserChange, Verifier, Verifiers};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_types::{Charset, Collation, Error, Result};
 use std::sync::Arc;
@@ -52,7 +55,10 @@ pub async fn open_session(
     mut login: Login,
 ) -> Result<Session> {
     // A client that prefers another method than the greeting's may send no proof until it is asked.
-    let plugin = if login.plugin == NATIVE { NATIVE } else { CACHING_SHA2 };
+    let found = find_user(engine, peer, &login).await.ok();
+    let hashes = found.as_ref().map_or(&[][..], |(_, verifiers)| &verifiers.mysql_hashes);
+    let is_native = hashes.last().map_or(login.plugin == NATIVE, |hash| hash.is_native());
+    let plugin = if is_native { NATIVE } else { CACHING_SHA2 };
     let must_ask = login.plugin != plugin || (plugin == NATIVE && login.proof.is_empty());
     if agreed.has(Capabilities::PLUGIN_AUTH) && must_ask {
         packets.output.write(|out| handshake::put_auth_switch(out, plugin, &greeting.nonce));
@@ -64,7 +70,18 @@ pub async fn open_session(
     // Some clients send a single NUL for an empty password.
     let has_proof = login.proof.len() > 1;
     let user = String::from_utf8_lossy(&login.user).into_owned();
-    let caller = authenticate(engine, peer, &greeting.nonce, &login).await.map_err(|refusal| {
+    let needs_password = has_proof
+        && login.plugin == CACHING_SHA2
+        && !hashes.is_empty()
+        && peer.certified_user.as_ref() != Some(&login.user)
+        && found.as_ref().is_some_and(|it| !it.1.check_mysql_sha2(&greeting.nonce, &login.proof));
+    let mut password = None;
+    if needs_password {
+        let asked = Box::pin(full_login::ask_password(packets, &greeting.nonce, peer.tls));
+        password = tokio::time::timeout(LOGIN_TIMEOUT, asked).await.ok().flatten();
+    }
+    let proven = authenticate(engine, peer, &greeting.nonce, &login, password).await;
+    let caller = proven.map_err(|refusal| {
         engine.statistics.refused_logins.add(1);
         match refusal {
             Refusal::Denied(denied) => denial(&denied, &user, peer, has_proof),
@@ -89,7 +106,7 @@ pub async fn open_session(
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;
     }
-    if has_proof && login.plugin == CACHING_SHA2 {
+    if has_proof && login.plugin == CACHING_SHA2 && !needs_password {
         // "More data: the fast path has succeeded."
         packets.output.write(|out| out.extend([1, 3]));
     }
@@ -116,22 +133,14 @@ impl Greeting {
     }
 }
 
-async fn authenticate(
+/// The user whose account a client gets, and its verifiers.
+async fn find_user(
     engine: &Engine,
     peer: &Connection,
-    nonce: &Nonce,
     login: &Login,
-) -> Result<Caller, Refusal> {
+) -> Result<(Bytes, Verifiers), Denied> {
     let (context, users) = (&engine.context, engine.context.users());
     let name = String::from_utf8_lossy(&login.user);
-    let refusal = |proven: Option<&Account>, denied| match proven.filter(|it| it.has(LOCKED)) {
-        Some(account) => Refusal::Locked(account.locked(peer)),
-        None => Refusal::Denied(denied),
-    };
-    if peer.certified_user.as_ref() == Some(&login.user) {
-        let result = context.login_as(LOGIN, peer, Credentials::None).await;
-        return result.map_err(|denied| refusal(engine.users.recent_for(&name).get(&name), denied));
-    }
     // The call waits until the node knows the users, so it comes before the list is read.
     let (mut user, mut verifiers) = (&login.user[..], users.verifiers(peer, &login.user).await?);
     let directory = engine.users.recent_for(&name);
@@ -145,9 +154,64 @@ async fn authenticate(
     if user != &login.user[..] {
         verifiers = users.verifiers(peer, user).await?;
     }
-    let valid = match login.plugin == CACHING_SHA2 {
-        true => verifiers.check_mysql_sha2(nonce, &login.proof),
-        false => verifiers.check_mysql_native(nonce, &login.proof),
+    Ok((Bytes::copy_from_slice(user), verifiers))
+}
+
+/// Checks the password of a full login. Returns whether it is right, and whether it is that of the
+/// newest hash of a user who has nothing but hashes.
+async fn check_password(verifiers: &Verifiers, password: Bytes) -> (bool, bool) {
+    let Verifiers { mysql_hashes, passwords, credentials, salt, .. } = verifiers.clone();
+    let check = move || match mysql_hashes.iter().rev().position(|hash| hash.is_of(&password)) {
+        Some(age) => (true, age == 0 && passwords.is_empty() && credentials.is_empty()),
+        // Another login may just have replaced the hash.
+        None => (passwords.contains(&Verifier::new(&password, salt)), false),
+    };
+    tokio::task::spawn_blocking(check).await.unwrap_or_default()
+}
+
+/// Stores a password in the place of its hash, unless the user's passwords have changed since they
+/// were `checked`. After a failure, the next login tries again.
+async fn replace_hash(
+    engine: &Engine,
+    peer: &Connection,
+    caller: &Caller,
+    checked: &Verifiers,
+    password: Bytes,
+) {
+    let users = engine.context.users();
+    if users.verifiers(peer, &caller.user).await.is_ok_and(|now| now == *checked) {
+        let (kept_password, password) = (Some(KeptPassword::Previous), Some(password));
+        let change = UserChange { kept_password, password, ..UserChange::default() };
+        let _ = users.change(caller, &String::from_utf8_lossy(&caller.user), change).await;
+    }
+}
+
+/// `password` is that of a full login.
+async fn authenticate(
+    engine: &Engine,
+    peer: &Connection,
+    nonce: &Nonce,
+    login: &Login,
+    password: Option<Bytes>,
+) -> Result<Caller, Refusal> {
+    let context = &engine.context;
+    let name = String::from_utf8_lossy(&login.user);
+    let refusal = |proven: Option<&Account>, denied| match proven.filter(|it| it.has(LOCKED)) {
+        Some(account) => Refusal::Locked(account.locked(peer)),
+        None => Refusal::Denied(denied),
+    };
+    if peer.certified_user.as_ref() == Some(&login.user) {
+        let result = context.login_as(LOGIN, peer, Credentials::None).await;
+        return result.map_err(|denied| refusal(engine.users.recent_for(&name).get(&name), denied));
+    }
+    let (user, verifiers) = find_user(engine, peer, login).await?;
+    let (user, directory) = (&user[..], engine.users.recent_for(&name));
+    let (valid, replaces_hash) = match &password {
+        Some(password) => check_password(&verifiers, password.clone()).await,
+        None if login.plugin == CACHING_SHA2 => {
+            (verifiers.check_mysql_sha2(nonce, &login.proof), false)
+        }
+        None => (verifiers.check_mysql_native(nonce, &login.proof), false),
     };
     // A client from the wrong place does not learn whether its password is right.
     let account = directory.get(&String::from_utf8_lossy(user));
@@ -155,10 +219,16 @@ async fn authenticate(
     let is_named = |it: &Account| it.name == name || user != &login.user[..];
     let is_in_place = account.is_none_or(|it| is_named(it) && it.objection(peer).is_none());
     let result = context.finish_login(LOGIN, peer, user, valid && is_in_place).await;
-    let denial = |denied| if verifiers.incomplete { Denied::NoVerifier } else { denied };
+    let lacks_verifier = verifiers.incomplete && verifiers.mysql_hashes.is_empty();
+    let denial = |denied| if lacks_verifier { Denied::NoVerifier } else { denied };
     let proven = account.filter(|_| valid && is_in_place);
     let caller = result.map_err(|denied| refusal(proven, denial(denied)))?;
-    Ok(caller.of_incarnation(verifiers.incarnation)?)
+    let caller = caller.of_incarnation(verifiers.incarnation)?;
+    // An empty password would open the account to everybody.
+    if let Some(password) = password.filter(|it| replaces_hash && !it.is_empty()) {
+        Box::pin(replace_hash(engine, peer, &caller, &verifiers, password)).await;
+    }
+    Ok(caller)
 }
 
 fn denial(denied: &Denied, user: &str, peer: &Connection, has_proof: bool) -> Error {

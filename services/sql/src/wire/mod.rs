@@ -3,6 +3,7 @@
 mod accept;
 mod connection;
 pub mod fields;
+mod full_login;
 pub mod handshake;
 mod login;
 pub mod packet;

@@ -133,7 +133,7 @@ async fn unseen_databases(
 ) -> Result<Vec<Comparison>> {
     let ours = catalog::read_objects(texts(target, &catalog::objects_query()).await?, filter);
     let mut names = BTreeSet::from_iter(ours.into_iter().map(|it| it.name.database));
-    names.retain(|name| !shown.contains(name));
+    names.retain(|name| !shown.contains(name) && !filter.own_databases.contains(name));
     let may_hide = coverage::may_hide_tables(connection).await?;
     let hidden = "the source may hide it; grant SELECT to the user";
     let mut found = Vec::from_iter(names.iter().map(|name| Comparison {

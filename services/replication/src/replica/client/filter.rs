@@ -28,6 +28,8 @@ pub struct Filter {
     pub ignored_tables: BTreeSet<TableName>,
     /// Those of `ignored_tables` that an import has added, because it could not create them.
     pub left_out: BTreeSet<TableName>,
+    /// The databases that the cluster had before an import. They are not the source's.
+    pub own_databases: BTreeSet<String>,
 }
 
 impl Filter {
@@ -39,6 +41,11 @@ impl Filter {
     /// Whether it leaves out more than single tables, so that the source has other users.
     pub fn is_selective(&self) -> bool {
         !(self.databases.is_empty() && self.tables.is_empty() && self.ignored_databases.is_empty())
+    }
+
+    /// Whether the cluster may have databases that are not followed, and that its clients write to.
+    pub fn spares_databases(&self) -> bool {
+        self.is_selective() || !self.own_databases.is_empty()
     }
 
     /// Whether any table of a database may pass.
@@ -65,6 +72,7 @@ impl Filter {
         let is_own = |database: &String| SYSTEM_DATABASES.contains(&database.as_str());
         let tables = match subject {
             Subject::Database(name) if is_own(name) => return Ok(None),
+            Subject::Database(_) if sets_only_read_only(&query.text) => return Ok(None),
             Subject::Program(it) if is_own(&it.name.database) => return Ok(None),
             Subject::Tables(it) | Subject::Dropped(it)
                 if !it.names.is_empty() && it.names.iter().all(|it| is_own(&it.database)) =>
@@ -118,7 +126,7 @@ impl Filter {
             tables: self.tables.iter().map(lower_case).collect(),
             ignored_databases: self.ignored_databases.iter().map(|it| it.to_lowercase()).collect(),
             ignored_tables: self.ignored_tables.iter().map(lower_case).collect(),
-            left_out: BTreeSet::new(),
+            ..Filter::default()
         };
         if env.ignores_case && passes(&lower()) {
             return Err(Error::unsupported(format!(
@@ -134,6 +142,15 @@ impl Filter {
         !self.tables.is_empty()
             && self.tables.range(first..).next().is_some_and(|it| it.database == database)
     }
+}
+
+/// Whether it is `ALTER DATABASE … READ ONLY`, which is about the source's clients.
+fn sets_only_read_only(statement: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(statement).to_uppercase();
+    let words = Vec::from_iter(text.split(|it: char| it.is_whitespace() || it == '='));
+    let has = |word: &str| words.contains(&word);
+    ["ALTER", "READ", "ONLY"].into_iter().all(has)
+        && !["CHARACTER", "CHAR", "CHARSET", "COLLATE"].into_iter().any(has)
 }
 
 pub(crate) fn lower_case(TableName { database, name }: &TableName) -> TableName {

@@ -6,4 +6,5 @@ pub mod fence;
 pub mod handover;
 pub mod probe;
 pub mod reset;
+pub mod shared;
 pub mod switchover;

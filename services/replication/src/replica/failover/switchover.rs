@@ -1,6 +1,6 @@
 //! The steps of a planned switchover that come before the promotion.
 
-use super::fence;
+use super::{fence, shared};
 use crate::Identity;
 use crate::replica::check::compare::Comparison;
 use crate::replica::client::connection::Connection;
@@ -19,9 +19,16 @@ const POLL: Duration = Duration::from_millis(150);
 /// How long the source's transactions get to end.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+/// What took writes on the source before the switchover.
+enum Writable {
+    Nothing,
+    Server,
+    Databases(Vec<String>),
+}
+
 impl Copier<'_> {
-    /// Compares the tables, makes the source read-only, and applies its last transaction. If that
-    /// fails, the source takes writes as before. Returns the names of what is uncertain.
+    /// Compares the tables, makes the source or its followed databases read-only, and applies the last
+    /// transaction. If that fails, the source takes writes as before. Returns the names of what is uncertain.
     pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
         let is_running = self.replica.config().await?.is_some_and(|config| config.is_running());
         if !is_running || self.replica.is_paused().await? {
@@ -29,16 +36,16 @@ impl Copier<'_> {
                 1872,
                 "A switchover needs a running replica; run START REPLICA",
             ));
-        } else if self.source.filter.is_selective() {
-            return Err(Error::unsupported(
-                "a switchover with a filter, since it makes the whole source read-only; stop the \
-                 writers of these tables, COMPARE WITH REPLICATION SOURCE and PROMOTE REPLICA",
-            ));
         }
         // These show before the long comparison.
         self.replica.check_not_copying().await?;
         self.check_source().await?;
-        self.unfinished_transaction().await?;
+        let is_shared = self.source.filter.is_selective();
+        if is_shared {
+            self.writable_databases().await?;
+        } else {
+            self.unfinished_transaction().await?;
+        }
         let generation = target.catalog_generation().await?;
         let (uncertain, comparisons): (Vec<_>, Vec<_>) =
             self.compare(target).await?.into_iter().partition(|it| it.result() == "uncertain");
@@ -62,11 +69,56 @@ impl Copier<'_> {
             semantics::refuse(&uncertain, semantics::Step::Switchover)?;
         }
         target.report("making the source read-only".into());
-        let was_writable = self.connection.first_row("SELECT @@global.read_only").await? == ["0"];
-        match self.apply_the_rest(target, generation).await {
+        let (handed_over, writable) = if is_shared {
+            let names = self.writable_databases().await?;
+            (self.take_databases(target, generation, &names).await, Writable::Databases(names))
+        } else {
+            let is_on = self.connection.first_row("SELECT @@global.read_only").await? != ["0"];
+            let writable = if is_on { Writable::Nothing } else { Writable::Server };
+            (self.apply_the_rest(target, generation).await, writable)
+        };
+        match handed_over {
             Ok(()) => Ok(uncertain.into_iter().map(|it| it.name).collect()),
-            Err(error) => Err(self.undo(error, was_writable).await),
+            Err(error) => Err(self.undo(error, writable).await),
         }
+    }
+
+    async fn writable_databases(&mut self) -> Result<Vec<String>> {
+        let names = shared::writable_databases(&mut self.connection, &self.source.filter).await?;
+        names.map_err(|why| {
+            Error::new(why.code, format!("Nothing was changed, because {}", why.message))
+        })
+    }
+
+    /// Like `apply_the_rest`, on a source whose binlog goes on with the changes of other databases.
+    async fn take_databases(
+        &mut self,
+        target: &mut dyn Target,
+        generation: u64,
+        names: &[String],
+    ) -> Result<()> {
+        self.replica.mark_handover(true).await?;
+        shared::set_read_only(&mut self.connection, names, true).await?;
+        let last = Mark::read(&mut self.connection).await?;
+        barrier::catch_up(self.replica, &last, None).await?;
+        if let Some(name) = self.writable_databases().await?.first() {
+            let message = format!("The source's database {name} takes writes again; try again");
+            return Err(Error::new(1399, message));
+        }
+        self.check_new_definitions(target, generation).await?;
+        self.check_source().await?;
+        self.replica.drain().await?;
+        self.replica.forget_prepared().await
+    }
+
+    /// A definition may have arrived since the catalog had this generation, and was compared.
+    async fn check_new_definitions(&mut self, target: &mut dyn Target, since: u64) -> Result<()> {
+        if self.accepts_uncertain || target.catalog_generation().await? == since {
+            return Ok(());
+        }
+        let caveats =
+            semantics::of_source(&mut self.connection, target, &self.source.filter).await?;
+        semantics::refuse(&caveats, semantics::Step::Switchover)
     }
 
     /// Fails if making the source read-only is impossible, or would not stop its changes.
@@ -75,7 +127,8 @@ impl Copier<'_> {
         if coverage::follows_another(connection, &own).await? {
             let message = format!("Nothing was changed, because {}", coverage::FOLLOWS_ANOTHER);
             return Err(Error::new(1872, message));
-        } else if !fence::is_read_only(connection).await?
+        } else if !self.source.filter.is_selective()
+            && !fence::is_read_only(connection).await?
             && let Some(privilege) = fence::missing_privilege(connection).await?
         {
             let message = format!("The source cannot be made read-only; grant {privilege} there");
@@ -85,7 +138,7 @@ impl Copier<'_> {
     }
 
     /// Lets both sides go on as before. Returns the error, with what could not be undone.
-    async fn undo(&mut self, error: Error, was_writable: bool) -> Error {
+    async fn undo(&mut self, error: Error, writable: Writable) -> Error {
         // A node that has lost its exclusion must not open the source of a promoted cluster.
         if matches!(self.replica.config().await, Ok(None)) {
             return error;
@@ -94,13 +147,24 @@ impl Copier<'_> {
         // The switchover's connection may be what has failed.
         let release = async {
             let mut connection = catalog::connect(&self.source).await?;
-            connection.query("SET GLOBAL read_only = OFF").await?;
+            match &writable {
+                Writable::Databases(all) => {
+                    shared::set_read_only(&mut connection, all, false).await?
+                }
+                _ => drop(connection.query("SET GLOBAL read_only = OFF").await?),
+            }
             connection.quit().await;
             Ok::<_, Error>(())
         };
-        if was_writable && let Err(why) = release.await {
+        if !matches!(writable, Writable::Nothing)
+            && let Err(why) = release.await
+        {
+            let remedy = match &writable {
+                Writable::Databases(_) => "ALTER DATABASE … READ ONLY = 0",
+                _ => "SET GLOBAL read_only = OFF",
+            };
             message += &format!(
-                ". The source may still be read-only ({}); run SET GLOBAL read_only = OFF there",
+                ". The source may still be read-only ({}); run {remedy} there",
                 why.message
             );
         }
@@ -129,12 +193,7 @@ impl Copier<'_> {
         for _ in 0..2 {
             barrier::catch_up(self.replica, &last, None).await?;
             if !self.has_moved(&mut last).await? {
-                // A definition may have arrived since it was compared.
-                if !self.accepts_uncertain && target.catalog_generation().await? != generation {
-                    let (connection, filter) = (&mut self.connection, &self.source.filter);
-                    let caveats = semantics::of_source(connection, target, filter).await?;
-                    semantics::refuse(&caveats, semantics::Step::Switchover)?;
-                }
+                self.check_new_definitions(target, generation).await?;
                 return self.drain_at(last).await;
             }
         }

@@ -123,6 +123,9 @@ impl<'a> Copier<'a> {
         }
         self.connection.query("UNLOCK TABLES").await?;
         let failed = create_programs(db, target, &plan, |kind| kind != "FUNCTION").await?;
+        let here = texts(target, &catalog::databases_query()).await?.concat();
+        let is_own = |name: &String| !import.databases.contains(name);
+        self.source.filter.own_databases = here.into_iter().filter(is_own).collect();
         let mut copied = self.finish(plan, &finished).await?;
         copied.extend(failed_functions.into_iter().chain(failed));
         target.reserve(&BTreeSet::new()).await?;

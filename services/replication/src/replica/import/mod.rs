@@ -1,6 +1,8 @@
 //! Copies the source's data before it is followed.
 
+pub mod accounts;
 pub mod copy;
+pub mod large_rows;
 pub mod literals;
 pub mod mariadb;
 pub mod plan;

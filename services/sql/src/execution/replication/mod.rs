@@ -2,6 +2,7 @@
 //!
 //! The `replication` library reads the source. It writes and reads here through a session of its own.
 
+mod accounts;
 mod dry_run;
 mod parts;
 mod views;
@@ -13,7 +14,7 @@ use crate::listing::{Listing, row};
 use crate::process::Process;
 use crate::results::{Collected, Done, Presentation, ResultSink};
 use crate::session::Session;
-use crate::session::replication::importing;
+use crate::session::replication::protection;
 use crate::statements::replication::promotion::{self, Promotion};
 use crate::statements::replication::set_options;
 use crate::syntax::definition::Definition;
@@ -86,6 +87,9 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
                 row![table, rows.clone().ok(), rows.err().unwrap_or_default()]
             };
             Listing::with("Table,Rows:uint,Error:text", tables.map(row).collect())
+        }
+        Transfer::CopyAccounts => {
+            accounts::copy(session, &mut Copier::connect(replica, false).await?).await?
         }
         Transfer::Compare => {
             verdicts("Source", Copier::connect(replica, false).await?.compare(worker).await?)
@@ -219,7 +223,7 @@ impl Target for Worker {
     }
 
     fn reserve<'a>(&'a mut self, databases: &'a BTreeSet<String>) -> BoxFuture<'a, Result<()>> {
-        Box::pin(importing::mark(&mut self.session, databases))
+        Box::pin(protection::mark_imported(&mut self.session, databases))
     }
 
     fn inspect_program(&mut self, definition: &[u8], mode: SqlMode) -> Result<ProgramParts> {

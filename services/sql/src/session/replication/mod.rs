@@ -1,6 +1,6 @@
 //! All that ordinary statements know of the replica's applier and of imports, which set it.
 
-pub mod importing;
+pub mod protection;
 pub mod source_link;
 
 use replication::replica::Checkpoint;

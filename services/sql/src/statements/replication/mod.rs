@@ -7,12 +7,13 @@ mod replica_status;
 use crate::listing::{Listing, row};
 use crate::results::{Done, ResultSink};
 use crate::session::Session;
-use crate::session::replication::importing;
+use crate::session::replication::protection;
 use crate::statements::set;
 use crate::syntax::definition::Definition;
 use crate::syntax::replication::{Command, Rule};
 use crate::text::quote_name;
 use crate::{access, ddl};
+use kit::ClusterVersion;
 use promotion::Promotion;
 use replication::replica::{Replica, Source};
 use replication::source::{self, EventListing, Position};
@@ -78,12 +79,19 @@ async fn execute(
         }
         Command::ChangeFilter(rules) => change_filter(replica, rules).await?,
         Command::Start(roles) => {
-            if replica.status().await?.is_some() {
+            if let Some(status) = replica.status().await? {
                 replica.end_import().await?;
                 let catalog = engine.newest_catalog().await?;
                 replica.check_position(&Vec::from_iter(catalog.objects.keys())).await?;
                 replica.forget_former_source().await?;
-                set_read_only(session, true).await?;
+                let filter = &status.source.filter;
+                // A node of the previous release would not protect single databases.
+                let is_known = engine.context.cluster_version() >= ClusterVersion::V0_4;
+                if filter.spares_databases() && is_known {
+                    protection::mark_followed(session, Some(filter)).await?;
+                } else {
+                    set_read_only(session, true).await?;
+                }
             }
             replica.start(*roles).await?;
         }
@@ -92,11 +100,12 @@ async fn execute(
             // An import from another server ends with this statement too.
             let had_source = replica.source().await?.is_some();
             replica.reset(*all).await?;
-            importing::mark(session, &Default::default()).await?;
+            protection::mark_imported(session, &Default::default()).await?;
             if *all && !had_source {
                 replica.forget_former_source().await?;
             }
             if *all {
+                protection::mark_followed(session, None).await?;
                 give_up_copies(session, cx).await?;
             }
         }
