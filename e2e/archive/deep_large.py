@@ -41,6 +41,24 @@ def test_collections_beyond_what_a_node_gives_out_at_once(tmp_path):
         assert restored.redis("spread").llen("list") == 140
 
 
+def test_a_large_value_or_row_does_not_make_the_archive_copy_its_shard_again(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster:
+        keys = cluster.redis()
+        keys.mset({n: "small" for n in range(100)})
+        cluster.sql("CREATE DATABASE d", "CREATE TABLE d.t (n INT PRIMARY KEY, b LONGBLOB)")
+        cluster.run("archive", "run", archive, "--once")
+        for letter in "ab":
+            keys.set("large", letter * 16 * MIB)
+            cluster.sql(f"REPLACE INTO d.t VALUES (1, REPEAT('{letter}', {16 * MIB}))")
+        said = cluster.run("archive", "run", archive, "--once")
+        assert " 0 shards copied whole" in said, said
+    with Cluster(tmp_path) as restored:
+        restored.run("archive", "restore", archive, "--time=latest")
+        assert restored.redis().get("large") == b"b" * 16 * MIB
+        assert restored.sql(f"SELECT b = REPEAT('b', {16 * MIB}) FROM d.t") == [(1,)]
+
+
 def test_an_increment_costs_the_same_with_ten_times_the_data(tmp_path):
     costs = []
     for count in [5_000, 50_000]:

@@ -262,6 +262,7 @@ def test_an_account_logs_in_with_the_password_of_its_hash(db, plugin, uses_tls):
     # These are the statements of pt-show-grants.
     rows(db, "CREATE USER IF NOT EXISTS hashed")
     rows(db, f"ALTER USER hashed IDENTIFIED WITH '{plugin}' AS {HASHES[plugin]} REQUIRE NONE")
+    underpin("user", "set", "hashed", "+info")
     assert "1" in underpin("sql", "SELECT 1", user="hashed", password="pencil").split()
     for _ in range(2):
         assert [error_of(log_in, wrong) for wrong in ["pen", ""]] == [1045, 1045]

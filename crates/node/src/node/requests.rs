@@ -236,6 +236,9 @@ impl Node {
             let why = if self.is_cut_off() { Failure::NotDone(NotDone::NoQuorum) } else { BUSY };
             return self.core.reply(origin, Err(why));
         }
+        if let Call::Watch(watch) = &mut request.call {
+            watch.is_brief &= self.core.version >= ClusterVersion::V0_4;
+        }
         if let Call::Members(command) = &mut request.call
             && let Some(result) = self.prepare_change(command)
         {

@@ -308,7 +308,7 @@ fn pause(bytes: usize, time: Duration) -> Duration {
 
 /// Without versions, the answer has those of the leaders.
 fn ask(client: &mut Client, database: u32, after: Option<&Versions>) -> Result<Seen, Error> {
-    let mut command = Command::read(["UNDERPIN.WATCH", "PREFIX", ""]);
+    let mut command = Command::read(["UNDERPIN.WATCH", "PREFIX", "", "BRIEF"]);
     if let Some(after) = after {
         let one = |(shard, version): (&u64, &u64)| match shard {
             0 => version.to_string(),
@@ -330,7 +330,8 @@ fn parse(database: u32, answer: &Value) -> Option<Seen> {
     };
     let change = |change: &Value| {
         let [key, _, value, kind] = change.items()? else { return None };
-        let (bytes, kind) = (value.bytes().map_or(0, <[u8]>::len), kind.text()?);
+        let omitted_bytes = value.integer().unwrap_or(0) as usize;
+        let (bytes, kind) = (value.bytes().map_or(omitted_bytes, <[u8]>::len), kind.text()?);
         let was_collection = !matches!(kind, "string" | "none");
         let hint = Hint { bytes, was_collection };
         Some((place(database as u16, key.bytes()?), hint))

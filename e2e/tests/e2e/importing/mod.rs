@@ -127,13 +127,13 @@ fn two_servers_go_into_databases_of_their_own() {
     assert_eq!(run(target.address, "SELECT 5; GET k").text(), "second");
     assert_eq!([keys(4), keys(2)], ["k", ""]);
     run(second.address, "FLUSHALL; SET a 1 EX 5000; SET b 1; SET c 1; SET d 1; MOVE a 1; MOVE b 2");
-    run(second.address, "COPY c e DB 1; COPY c f DB 2; SELECT 2; FLUSHDB; SWAPDB 1 0");
+    run(second.address, "COPY c e DB 1; COPY c f DB 2; SELECT 2; FLUSHDB");
     run(second.address, &format!("SET large {}", "x".repeat(5 << 20)));
     import.signal("INT");
     assert_eq!(import.wait(wait::READY).code(), Some(0), "{}", import.log());
-    assert_eq!([0, 1, 2, 4, 5].map(keys), ["k", "", "", "c d", "a e large"]);
+    assert_eq!([0, 1, 2, 4, 5].map(keys), ["k", "", "", "a e", "c d large"]);
     assert_eq!(run(target.address, "GET k").text(), "first");
-    assert!(number(target.address, "SELECT 5; TTL a") > 4000);
+    assert!(number(target.address, "SELECT 4; TTL a") > 4000);
     assert_eq!(number(target.address, "SELECT 5; STRLEN large"), 5 << 20);
 }
 

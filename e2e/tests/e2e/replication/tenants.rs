@@ -34,8 +34,9 @@ fn follow(underpin: &Underpin, source: SocketAddr, flags: &[&str]) -> String {
     let mut import = Process::start(&mut import, &folder.join("log"));
     wait::until("the import to follow", PATIENCE, || {
         assert!(import.ended().is_none(), "{}", import.log());
-        Some(import.log()).filter(|said| said.contains("following;"))
-    })
+        import.log().contains("following;").then_some(())
+    });
+    import.log() + &std::fs::read_to_string(folder.join("log.out")).unwrap()
 }
 
 /// Runs `work` while a client writes to the database `one`, and fails if that gets an error.

@@ -20,16 +20,20 @@ use state::redis::args::{is, natural};
 /// How long a watcher may wait at a time, in milliseconds: an hour.
 const WAIT_MS_MAX: u64 = 3_600_000;
 
-/// UNDERPIN.WATCH KEY|PREFIX name [AFTER version] [WAIT ms]
+/// UNDERPIN.WATCH KEY|PREFIX name [AFTER version] [WAIT ms] [BRIEF]
 pub fn watch(context: &Context, args: &[Bytes]) -> Plan {
     let keys = match &args[1] {
         word if is(word, "key") => Watched::Key(args[2].clone()),
         word if is(word, "prefix") => Watched::Prefix(args[2].clone()),
         _ => return Err(SYNTAX),
     };
-    let (mut after, mut wait_ms) = (None, 0);
+    let (mut after, mut wait_ms, mut is_brief) = (None, 0, false);
     let mut rest = args[3..].iter();
     while let Some(option) = rest.next() {
+        if is(option, "brief") {
+            is_brief = true;
+            continue;
+        }
         let value = rest.next().ok_or(SYNTAX)?;
         if is(option, "after") {
             let version = String::from_utf8_lossy(value).parse();
@@ -43,6 +47,6 @@ pub fn watch(context: &Context, args: &[Bytes]) -> Plan {
     if wait_ms > WAIT_MS_MAX {
         return Err(format!("ERR WAIT {wait_ms}: at most {WAIT_MS_MAX} ms at a time").into());
     }
-    let watch = Watch { bucket: context.db, keys, after, wait_ms, is_brief: false };
+    let watch = Watch { bucket: context.db, keys, after, wait_ms, is_brief };
     Ok((Call::Watch(Box::new(watch)), Format::Changes))
 }

@@ -17,6 +17,10 @@ fn write_change(change: &KeyChange, out: &mut Out) {
     out.array(4);
     out.bulk(&change.key);
     out.bulk(change.version.to_string().as_bytes());
+    if let Some(bytes) = change.omitted_bytes {
+        out.integer(bytes.into());
+        return out.bulk(Kind::String.name().as_bytes());
+    }
     match change.row.clone().map(Row::decode) {
         Some(Ok(row)) => {
             match row.kind {

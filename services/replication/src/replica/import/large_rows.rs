@@ -46,7 +46,8 @@ pub async fn find(
 ) -> Result<Vec<String>> {
     let stored = Vec::from_iter(table.columns.iter().filter(|column| !column.is_virtual));
     let is_short = |column: &&Column| SHORT_TYPES.iter().any(|ty| column.ty.starts_with(ty));
-    let texts = stored.iter().filter(|it| it.ty.starts_with("text") || it.ty.starts_with("blob")).count();
+    let texts =
+        stored.iter().filter(|it| it.ty.starts_with("text") || it.ty.starts_with("blob")).count();
     if stored.iter().all(is_short) && (texts + 2) * 65_536 <= bytes_max {
         return Ok(Vec::new());
     }
