@@ -65,6 +65,11 @@ pub async fn list(connection: &mut Connection, databases: &[String]) -> Result<V
     })?;
     read_privileges(connection, databases, &mut all).await?;
     read_roles(connection, &mut all).await?;
+    // The import's own account has ALTER only for the switchover.
+    let [own] = connection.first_row("SELECT CURRENT_USER()").await?;
+    if let Some(own) = own.rsplit_once('@').and_then(|it| all.get_mut(&grantee(it.0, it.1))) {
+        own.grants.retain(|_, privileges| privileges.iter().any(|it| it != "ALTER"));
+    }
     let mut used = BTreeSet::<String>::new();
     loop {
         let is_used = |it: &&Account| {
