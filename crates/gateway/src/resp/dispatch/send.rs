@@ -56,7 +56,7 @@ pub fn send_op(
         runs::Kind::Read => conn.pipeline.allows_runs_of_reads(),
         runs::Kind::Take => conn.pipeline.has_small_answers(),
         // The node would refuse the whole run for one value that is too large.
-        _ => cost <= server.options.value_bytes_max,
+        _ => cost <= server.options.value_bytes_max.min(base::key::VALUE_BYTES_MAX),
     });
     let written_key = runs::written_key(&op);
     if let Some((first, kind)) = conn.pipeline.run.filter(|(_, of_run)| Some(*of_run) == kind)
