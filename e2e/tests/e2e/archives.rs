@@ -114,3 +114,14 @@ fn deep_an_archive_survives_faults_of_nodes_archivers_and_its_location() {
     let mut command = pytest(&["-s", "deep_faults.py", "deep_large.py"]);
     succeed(command.env("UNDERPIN_MINIO", minio()));
 }
+
+#[test]
+fn a_point_costs_its_changes_with_hundreds_of_shards() {
+    succeed(&mut pytest(&["test_shards.py", "-k", "not deep"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_an_archive_follows_two_thousand_shards_under_load() {
+    succeed(&mut pytest(&["-s", "test_shards.py", "-k", "deep"]));
+}

@@ -284,12 +284,14 @@ impl<'a> Archiver<'a> {
         let (catalog, packs, known) = (&mut self.draft, &mut self.packs, &mut self.known);
         let mut copier =
             Copier { database, snapshot, client, catalog, packs, known, progress, observe };
-        for (shard, _) in shards.iter().filter(|(_, needs_base)| *needs_base) {
-            copier.copy_whole(*shard)?;
-            self.based.insert((database, shards::number(*shard)));
-        }
-        if let Some(changed) = self.changes.keys.get(&database) {
-            copier.copy_changes(&shards, changed)?;
+        for (shard, needs_base) in shards {
+            let numbers = (database, shards::number(shard));
+            if needs_base {
+                copier.copy_whole(shard)?;
+                self.based.insert(numbers);
+            } else if let Some(changed) = self.changes.keys.get(&numbers) {
+                copier.copy_changes(shard, changed)?;
+            }
         }
         let listing = if is_listed { Listing::Whole } else { Listing::Changed(deleted) };
         Ok(index.map(|(backup, _)| (backup.block_kind, listing)))

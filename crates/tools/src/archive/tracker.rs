@@ -10,6 +10,7 @@
 //! A snapshot does not say at which versions it lies. So the keys that change around it are looked up
 //! both in it and in the next one. A shard whose history has a gap is *lost*, and is copied whole.
 //! That includes every shard that has given away or received keys, since it then forgets its history.
+//! It is not asked again before the next point.
 
 use super::point::Cursors;
 use crate::backup::keys::DATABASES;
@@ -18,12 +19,14 @@ use crate::backup::{buckets, file::Bucket};
 use base::Bytes;
 use client::{Client, Command, Error, Options, Value};
 use kit::cli::report::{Exit, Failed, say};
+use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Stands for all shards of a bucket.
 pub const ALL_SHARDS: u64 = u64::MAX;
-/// Beyond this much memory for changed keys, the bucket with the most is copied whole.
+/// Beyond this much memory for changed keys, the shard with the most is copied whole.
 const CHANGES_BYTES_MAX: usize = 128 << 20;
 /// The memory of a changed key besides its bytes.
 const KEY_BYTES: usize = 96;
@@ -35,6 +38,10 @@ const POLL_BUSY: Duration = Duration::from_millis(100);
 const POLL_IDLE: Duration = Duration::from_millis(200);
 /// The shortest pause of all watches, in which a point can take their changes.
 const POLL_MIN: Duration = Duration::from_millis(2);
+/// Of a bucket with more shards, only so many busy ones are asked that often. All are asked after one
+/// [`POLL_IDLE`] for each such number of shards, but at least this often.
+const POLL_SHARDS: usize = 256;
+const POLL_ALL_MAX: Duration = Duration::from_secs(2);
 /// How long a node may take to hear of all changes up to a snapshot.
 const CATCH_UP_MAX: Duration = Duration::from_secs(30);
 /// How long a node that is down may hold up the watches of other buckets.
@@ -46,8 +53,8 @@ type Versions = BTreeMap<u64, u64>;
 /// What has changed since some time.
 #[derive(Clone, Default)]
 pub struct Changes {
-    /// By database or bucket, and by the places of the keys.
-    pub keys: BTreeMap<u32, BTreeMap<Bytes, Hint>>,
+    /// By database or bucket and shard, and by the places of the keys.
+    pub keys: BTreeMap<(u32, u64), BTreeMap<Bytes, Hint>>,
     /// Databases or buckets, each with a shard.
     pub lost: BTreeSet<(u32, u64)>,
     bytes: usize,
@@ -74,20 +81,21 @@ struct Watch {
     database: u32,
     options: Options,
     client: Client,
-    /// Empty if it has not begun.
+    /// It lacks the shards that are lost or have not begun.
     versions: Versions,
     has_warned: bool,
     /// When it was last polled, and the time before which it is not polled again.
     polled_at: Instant,
     rests_until: Instant,
+    /// When all shards are next asked, and those that are asked until then.
+    all_due: Instant,
+    busy: Vec<u64>,
+    /// By shard, the bytes of the changes since the busy ones were chosen.
+    recent: BTreeMap<u64, usize>,
 }
 
-/// An answer to a watch.
-struct Seen {
-    versions: Versions,
-    changes: Vec<(Bytes, Hint)>,
-    has_gap: bool,
-}
+/// By shard, its next version and the places of its changed keys. A shard with a gap is missing.
+type Seen = BTreeMap<u64, (u64, Vec<(Bytes, Hint)>)>;
 
 impl Changes {
     pub fn is_lost(&self, database: u32, shard: u64) -> bool {
@@ -97,7 +105,7 @@ impl Changes {
     /// Adds later changes, and returns the shards that are lost by now.
     pub fn extend(&mut self, later: Changes) -> BTreeSet<(u32, u64)> {
         let earlier = std::mem::replace(&mut self.lost, later.lost);
-        later.keys.into_iter().for_each(|(database, keys)| self.add(database, keys));
+        later.keys.into_iter().for_each(|(shard, keys)| self.add(shard, keys));
         let lost = self.lost.clone();
         self.lost.extend(earlier);
         lost
@@ -105,12 +113,17 @@ impl Changes {
 
     /// Forgets the changed keys of a database or bucket.
     pub fn forget_keys(&mut self, database: u32) {
-        let places = self.keys.remove(&database).unwrap_or_default().into_keys();
+        let shards = self.keys.range((database, 0)..=(database, ALL_SHARDS)).map(|it| *it.0);
+        Vec::from_iter(shards).into_iter().for_each(|shard| self.forget(shard));
+    }
+
+    fn forget(&mut self, shard: (u32, u64)) {
+        let places = self.keys.remove(&shard).unwrap_or_default().into_keys();
         self.bytes -= places.map(|place| KEY_BYTES + place.len()).sum::<usize>();
     }
 
-    fn add(&mut self, database: u32, keys: impl IntoIterator<Item = (Bytes, Hint)>) {
-        let known = self.keys.entry(database).or_default();
+    fn add(&mut self, shard: (u32, u64), keys: impl IntoIterator<Item = (Bytes, Hint)>) {
+        let known = self.keys.entry(shard).or_default();
         for (place, hint) in keys {
             self.bytes += if known.contains_key(&place) { 0 } else { KEY_BYTES + place.len() };
             let all = known.entry(place).or_default();
@@ -120,8 +133,8 @@ impl Changes {
         while self.bytes > CHANGES_BYTES_MAX
             && let Some((&largest, _)) = self.keys.iter().max_by_key(|(_, keys)| keys.len())
         {
-            self.forget_keys(largest);
-            self.lost.insert((largest, ALL_SHARDS));
+            self.forget(largest);
+            self.lost.insert(largest);
         }
     }
 }
@@ -149,6 +162,9 @@ impl Tracker {
                 has_warned: false,
                 polled_at: Instant::now(),
                 rests_until: Instant::now(),
+                all_due: Instant::now(),
+                busy: Vec::new(),
+                recent: BTreeMap::new(),
             });
             self.watches.insert(database, watch);
         }
@@ -159,7 +175,7 @@ impl Tracker {
     pub fn poll(&mut self) -> Duration {
         let (began, mut has_failed) = (Instant::now(), false);
         for watch in self.watches.values_mut().filter(|it| it.rests_until <= began) {
-            let stepped = watch.step(&mut self.changes);
+            let stepped = watch.poll(&mut self.changes);
             has_failed |= stepped.is_err();
             let since = began - std::mem::replace(&mut watch.polled_at, began);
             watch.rests_until = Instant::now() + pause(stepped.unwrap_or(0), since);
@@ -199,32 +215,30 @@ impl Tracker {
 }
 
 impl Watch {
-    /// Reads on to the versions that the leaders have now.
+    /// Reads on to the versions that the leaders have now. The lost shards begin again there.
     fn catch_up(&mut self, changes: &mut Changes) -> Result<(), Failed> {
         let newest = match ask(&mut self.client, self.database, None) {
             Err(Error::Refused { message, .. }) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
                     let name = self.options.made.as_deref().unwrap_or_default();
                     say(&format!(
-                        "warning: every point copies all of the bucket {name}: {message}"
+                        "warning: every point copies all of the bucket {name}, whose changes the \
+                         node does not tell ({message}); upgrade the nodes before the archiver"
                     ));
                 }
                 self.versions.clear();
                 return Ok(());
             }
-            newest => newest.map_err(Failed::call)?.versions,
+            newest => newest.map_err(Failed::call)?,
         };
-        if self.versions.is_empty() {
-            self.recover(newest, changes);
-            return Ok(());
-        }
-        let mut waits_since = Instant::now();
+        self.versions.retain(|shard, _| newest.contains_key(shard));
+        let (mut waits_since, mut before) = (Instant::now(), Versions::new());
         loop {
-            let before = self.versions.clone();
-            self.step(changes).map_err(Failed::call)?;
-            if self.versions.iter().all(|(shard, seen)| newest.get(shard) <= Some(seen)) {
-                return Ok(());
-            } else if self.versions != before {
+            let mut behind = self.versions.clone();
+            behind.retain(|shard, seen| *seen < newest[shard].0);
+            if behind.is_empty() {
+                break;
+            } else if behind != before {
                 waits_since = Instant::now();
             } else if waits_since.elapsed() > CATCH_UP_MAX {
                 let what = format!("the node at {} is far behind", self.client.endpoint());
@@ -235,66 +249,74 @@ impl Watch {
             } else {
                 std::thread::sleep(Duration::from_millis(10));
             }
+            self.step(&behind, changes).map_err(Failed::call)?;
+            before = behind;
         }
+        for (shard, (version, _)) in newest {
+            if let Entry::Vacant(unwatched) = self.versions.entry(shard) {
+                unwatched.insert(version);
+                changes.lost.insert((self.database, shard));
+            }
+        }
+        Ok(())
     }
 
-    /// Asks once, and returns about how many bytes of the node's history the changes took.
-    fn step(&mut self, changes: &mut Changes) -> Result<usize, Error> {
-        if self.versions.is_empty() {
-            return Ok(0);
+    /// Asks the shards that are due, and returns about how many bytes of the nodes' history the
+    /// changes took.
+    fn poll(&mut self, changes: &mut Changes) -> Result<usize, Error> {
+        let rounds = self.versions.len().div_ceil(POLL_SHARDS) as u32;
+        if rounds > 1 && Instant::now() < self.all_due {
+            let busy = self.busy.iter().filter_map(|it| Some((*it, *self.versions.get(it)?)));
+            return self.step(&busy.collect(), changes);
         }
-        let seen = ask(&mut self.client, self.database, Some(&self.versions))?;
-        let sizes = seen.changes.iter().map(|(place, hint)| KEY_BYTES + place.len() + hint.bytes);
-        // After a gap, it must not fall behind again.
-        let bytes = if seen.has_gap { usize::MAX } else { sizes.sum() };
-        if seen.has_gap {
-            self.recover(seen.versions, changes);
-        } else {
-            changes.add(self.database, seen.changes);
-            self.versions = seen.versions;
-        }
+        let bytes = self.step(&self.versions.clone(), changes)?;
+        let mut recent = Vec::from_iter(std::mem::take(&mut self.recent));
+        recent.sort_by_key(|(_, bytes)| Reverse(*bytes));
+        self.busy = recent.into_iter().take(POLL_SHARDS).map(|(shard, _)| shard).collect();
+        self.all_due = Instant::now() + (POLL_IDLE * rounds).min(POLL_ALL_MAX);
         Ok(bytes)
     }
 
-    /// A gap is reported for a whole bucket. This finds its shards, which go on from `newest`.
-    fn recover(&mut self, newest: Versions, changes: &mut Changes) {
-        let known =
-            Vec::from_iter(newest.keys().copied().filter(|it| self.versions.contains_key(it)));
-        let (mut sound, mut suspects) = (Versions::new(), vec![&known[..]]);
-        while let Some(shards) = suspects.pop() {
-            // A shard has no gap, and no change, after a version that it has not reached.
-            let after =
-                |shard: &u64| if shards.contains(shard) { self.versions[shard] } else { u64::MAX };
-            let after = Versions::from_iter(newest.keys().map(|shard| (*shard, after(shard))));
-            let mut seen = ask(&mut self.client, self.database, Some(&after)).ok();
-            if shards.len() == 1 && seen.as_ref().is_none_or(|seen| seen.has_gap) {
-                seen = self.ask_all_nodes(&after);
-            }
-            match seen.filter(|seen| !seen.has_gap) {
-                Some(seen) => {
-                    changes.add(self.database, seen.changes);
-                    sound.extend(seen.versions.into_iter().filter(|it| shards.contains(&it.0)));
-                }
-                None if shards.len() > 1 => {
-                    suspects.extend(shards.chunks(shards.len().div_ceil(2)))
-                }
-                None => {}
+    /// Asks these shards once.
+    fn step(&mut self, after: &Versions, changes: &mut Changes) -> Result<usize, Error> {
+        if after.is_empty() {
+            return Ok(0);
+        }
+        let mut seen = ask(&mut self.client, self.database, Some(after))?;
+        if seen.is_empty() && is_database(self.database) {
+            seen = self.ask_all_nodes(after).unwrap_or_default();
+        }
+        let mut all_bytes = 0;
+        for shard in after.keys().copied() {
+            let Some((version, keys)) = seen.remove(&shard) else {
+                self.versions.remove(&shard);
+                changes.lost.insert((self.database, shard));
+                continue;
+            };
+            self.versions.insert(shard, version);
+            if !keys.is_empty() {
+                let sizes = keys.iter().map(|(place, hint)| KEY_BYTES + place.len() + hint.bytes);
+                let bytes: usize = sizes.sum();
+                all_bytes += bytes;
+                *self.recent.entry(shard).or_default() += bytes;
+                changes.add((self.database, shard), keys);
             }
         }
-        let lost = newest.keys().filter(|shard| !sound.contains_key(shard));
-        changes.lost.extend(lost.map(|shard| (self.database, *shard)));
-        self.versions = newest;
-        self.versions.extend(sound);
+        Ok(all_bytes)
     }
 
-    /// A node that has restarted may lack changes that the others still have.
+    /// Each node tells the databases' changes from its own replica, and one that has restarted may
+    /// lack some that the others still have.
     fn ask_all_nodes(&self, after: &Versions) -> Option<Seen> {
         let others = self.options.endpoints.iter().filter(|it| *it != self.client.endpoint());
         let ask = |endpoint: &String| {
             let options = Options { endpoints: vec![endpoint.clone()], ..self.options.clone() };
             ask(&mut Client::new(options), self.database, Some(after)).ok()
         };
-        others.filter(|it| !self.options.is_silent(it)).filter_map(ask).find(|seen| !seen.has_gap)
+        others
+            .filter(|it| !self.options.is_silent(it))
+            .filter_map(ask)
+            .find(|seen| !seen.is_empty())
     }
 }
 
@@ -306,40 +328,53 @@ fn pause(bytes: usize, time: Duration) -> Duration {
     }
 }
 
+fn is_database(number: u32) -> bool {
+    number < u32::from(DATABASES)
+}
+
 /// Without versions, the answer has those of the leaders.
 fn ask(client: &mut Client, database: u32, after: Option<&Versions>) -> Result<Seen, Error> {
-    let mut command = Command::read(["UNDERPIN.WATCH", "PREFIX", ""]);
-    if let Some(after) = after {
-        let one = |(shard, version): (&u64, &u64)| match shard {
-            0 => version.to_string(),
-            _ => format!("{shard}-{version}"),
-        };
-        command = command.word("AFTER").word(Vec::from_iter(after.iter().map(one)).join("."));
-    }
-    parse(database, &client.call(&command)?).ok_or_else(|| Error::Refused {
+    let seen = if is_database(database) {
+        let command = Command::read(["UNDERPIN.WATCH", "PREFIX", ""]);
+        let after = after.into_iter().flat_map(Versions::values);
+        let command = after.fold(command, |it, after| it.word("AFTER").word(after.to_string()));
+        parse_watch(database, &client.call(&command)?)
+    } else {
+        let one = |(shard, version): (&u64, &u64)| format!("{shard}-{version}");
+        let after = after.map(|after| Vec::from_iter(after.iter().map(one)).join("."));
+        let command = Command::read(["UNDERPIN.MOMENT", "CHANGES"]);
+        parse_changes(database, &client.call(&after.into_iter().fold(command, Command::word))?)
+    };
+    seen.ok_or_else(|| Error::Refused {
         code: "ERR".into(),
         message: "the answer to a watch cannot be understood".into(),
     })
 }
 
-fn parse(database: u32, answer: &Value) -> Option<Seen> {
-    let [versions, changes, has_gap] = answer.items()? else { return None };
-    let version = |text: &str| {
-        let (shard, version) = text.split_once('-').unwrap_or(("0", text));
-        shard.parse().ok().zip(version.parse().ok())
-    };
+fn parse_watch(database: u32, answer: &Value) -> Option<Seen> {
+    let [version, changes, has_gap] = answer.items()? else { return None };
     let change = |change: &Value| {
         let [key, _, value, kind] = change.items()? else { return None };
         let (bytes, kind) = (value.bytes().map_or(0, <[u8]>::len), kind.text()?);
         let was_collection = !matches!(kind, "string" | "none");
-        let hint = Hint { bytes, was_collection };
-        Some((place(database as u16, key.bytes()?), hint))
+        Some((place(database as u16, key.bytes()?), Hint { bytes, was_collection }))
     };
-    Some(Seen {
-        versions: versions.text()?.split('.').map(version).collect::<Option<_>>()?,
-        changes: changes.items()?.iter().map(change).collect::<Option<_>>()?,
-        has_gap: has_gap.integer()? != 0,
-    })
+    let changes = changes.items()?.iter().map(change).collect::<Option<_>>()?;
+    let seen = (0, (version.text()?.parse().ok()?, changes));
+    Some((has_gap.integer()? == 0).then_some(seen).into_iter().collect())
+}
+
+fn parse_changes(bucket: u32, answer: &Value) -> Option<Seen> {
+    let change = |[key, size]: &[Value; 2]| {
+        let (bytes, was_collection) = (size.integer().unwrap_or(0) as usize, *size == Value::Null);
+        Some((place(bucket as u16, key.bytes()?), Hint { bytes, was_collection }))
+    };
+    let shard = |[shard, version, changes]: &[Value; 3]| {
+        let changes = changes.items()?.as_chunks::<2>().0.iter().map(change);
+        let seen = (version.text()?.parse().ok()?, changes.collect::<Option<_>>()?);
+        Some((shard.integer()? as u64, seen))
+    };
+    answer.items()?.as_chunks::<3>().0.iter().map(shard).collect()
 }
 
 #[cfg(test)]
@@ -351,6 +386,15 @@ mod tests {
         let after = |bytes| pause(bytes, POLL_BUSY);
         assert_eq!([0, 100].map(after), [POLL_IDLE, POLL_BUSY]);
         assert_eq!(after(2 * POLL_BYTES), POLL_BUSY / 2);
-        assert!(after(usize::MAX) < POLL_MIN);
+    }
+
+    #[test]
+    fn too_many_changed_keys_cost_only_the_shard_that_has_most() {
+        let key = |n: usize| (Bytes::from(n.to_string().repeat(1 << 18)), Hint::default());
+        let mut changes = Changes::default();
+        changes.add((20, 1), [key(0)]);
+        changes.add((20, 2), (100..300).map(key));
+        assert_eq!(Vec::from_iter(changes.keys.keys()), [&(20, 1)]);
+        assert!(changes.is_lost(20, 2) && !changes.is_lost(20, 1));
     }
 }

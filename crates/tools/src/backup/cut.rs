@@ -8,20 +8,24 @@
 use super::file::{Bucket, Part};
 use super::hooks::Hooks;
 use super::mirror::Mirror;
-use super::snapshot_read::SnapshotRead;
+use super::snapshot_read::{Page, Shard, SnapshotRead};
 use super::{buckets, functions, ids, now_ms, settings, users};
-use client::{Client, Command, Options};
+use base::Bytes;
+use client::{Client, Command, Options, Value};
 use cmdline::remote::Remote;
 use kit::backup::{Backup, Producer, Row, Saver, Snapshot};
 use kit::cli::report::{Failed, say};
 use kit::handle::db::log::LogId;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How long the tree may stay paused, in each attempt.
 const TREE_PAUSES_MS: [u64; 3] = [500, 1_000, 2_000];
 /// How many snapshots are taken while an access list or the end of a log is unknown.
 const SNAPSHOTS_MAX: usize = 4;
+/// How many shards that begin before a prefix are asked for its rows at once.
+const SHARDS_AT_ONCE: usize = 256;
 
 /// A cut whose keys and blocks are still to be copied.
 pub struct Cut {
@@ -125,8 +129,8 @@ impl Cut {
     /// Returns whether the snapshot has the ends of all logs that the services need.
     fn cut_services(&mut self, hooks: &Hooks) -> Result<bool, Failed> {
         let Cut { snapshot, client, cluster, savers, .. } = self;
-        let (buckets, lacks_log) = Default::default();
-        let mut rows = SystemRows { snapshot, client, hooks, buckets, lacks_log };
+        let (buckets, starts, lacks_log) = Default::default();
+        let mut rows = SystemRows { snapshot, client, hooks, buckets, starts, lacks_log };
         savers.iter_mut().try_for_each(|(_, saver)| saver.cut(cluster, &mut rows))?;
         self.buckets = rows.buckets()?.clone();
         Ok(!rows.lacks_log.get())
@@ -184,6 +188,8 @@ struct SystemRows<'a> {
     hooks: &'a Hooks,
     /// They are listed late, so that the services can read their ends first.
     buckets: Option<Vec<Bucket>>,
+    /// By shard, the key at which it begins, which never changes. They are listed when first needed.
+    starts: Option<BTreeMap<i64, Bytes>>,
     /// Whether a service has asked for the end of a log that the snapshot lacks.
     lacks_log: Cell<bool>,
 }
@@ -205,6 +211,34 @@ impl SystemRows<'_> {
         }
         Ok(self.buckets.as_ref().expect("they were just listed"))
     }
+
+    /// Those shards that may have keys with a prefix, in groups that can be asked at once. A shard that
+    /// begins behind these keys is left out, since it would answer with a whole page of others.
+    fn groups_with(&mut self, shards: Vec<Shard>, prefix: &[u8]) -> Vec<Vec<Shard>> {
+        if shards.len() <= 1 {
+            return vec![shards];
+        }
+        let starts = self.starts.get_or_insert_with(|| starts(self.client).unwrap_or_default());
+        let (mut groups, mut before) = (Vec::new(), Vec::new());
+        for shard in shards {
+            match starts.get(&shard.0) {
+                Some(start) if **start < *prefix => before.push(shard),
+                Some(start) if !start.starts_with(prefix) => {}
+                _ => groups.push(vec![shard]),
+            }
+        }
+        groups.extend(before.chunks(SHARDS_AT_ONCE).map(<[Shard]>::to_vec));
+        groups
+    }
+}
+
+/// The keys at which the shards of ordered buckets begin, as far as a node knows them.
+fn starts(client: &mut Client) -> Option<BTreeMap<i64, Bytes>> {
+    let start = |shard: &Value| {
+        Some((shard.get("shard")?.integer()?, Bytes::copy_from_slice(shard.get("from")?.bytes()?)))
+    };
+    let shards = client.call(&Command::read(["UNDERPIN.SHARD", "LIST"])).ok()?;
+    Some(shards.items()?.iter().filter_map(start).collect())
 }
 
 impl Snapshot for SystemRows<'_> {
@@ -215,13 +249,16 @@ impl Snapshot for SystemRows<'_> {
         limit: usize,
     ) -> Result<Vec<Row>, Failed> {
         let number = self.buckets()?.iter().find(|it| it.name == bucket.name()).map(|it| it.number);
-        let mut rows = Vec::new();
-        for shard in self.snapshot.shards.clone() {
-            if number != Some(shard.2.into()) {
-                continue;
-            }
+        let shards = self.snapshot.shards.iter().filter(|it| number == Some(it.2.into()));
+        let groups = self.groups_with(shards.copied().collect(), prefix);
+        let (mut rows, mut pages) = (Vec::new(), Vec::new());
+        for group in groups {
+            let first = self.snapshot.pages_at(self.client, &group, prefix)?;
+            let fits = |page: &Page| page.0.first().is_none_or(|it| it.key.starts_with(prefix));
+            pages.extend(group.into_iter().zip(first).filter(|(_, page)| fits(page)));
+        }
+        for (shard, mut page) in pages {
             let (of, before) = ((shard, shard.2), rows.len());
-            let mut page = self.snapshot.page_at(self.client, of, prefix)?;
             loop {
                 let is_last = page.0.last().is_some_and(|key| !key.key.starts_with(prefix));
                 let found = page.0.into_iter().take_while(|key| key.key.starts_with(prefix));

@@ -164,7 +164,20 @@ impl SnapshotRead {
         self.page(client, (shard, bucket), &place(bucket, key))
     }
 
-    /// The same from the place at which a page has ended, or from the beginning if that is empty.
+    /// The same for several shards of a bucket at once, few of which may have such keys.
+    pub fn pages_at(
+        &mut self,
+        client: &mut Client,
+        shards: &[Shard],
+        key: &[u8],
+    ) -> Result<Vec<Page>, Failed> {
+        self.keep(client)?;
+        let ask = |shard: &Shard| self.ask("PAGE", *shard, shard.2, &place(shard.2, key));
+        let answers = client.pipeline(&Vec::from_iter(shards.iter().map(ask)));
+        answers.into_iter().map(|answer| self.understand(answer)).collect()
+    }
+
+    /// The keys of a shard from the place at which a page has ended, or from the beginning if that is empty.
     pub fn page(
         &mut self,
         client: &mut Client,
@@ -223,16 +236,16 @@ impl SnapshotRead {
         }
     }
 
-    /// Looks for keys, each in one shard. A collection with many elements comes without its value.
+    /// Looks for keys in one shard. A collection with many elements comes without its value.
     pub fn look_up(
         &mut self,
         client: &mut Client,
-        bucket: u16,
-        keys: &[(Shard, &Bytes)],
+        (shard, bucket): (Shard, u16),
+        keys: &[Bytes],
     ) -> Result<Vec<Option<Key>>, Failed> {
         self.keep(client)?;
-        let ask = |(shard, key): &(Shard, &Bytes)| {
-            self.ask("VALUE", *shard, bucket, key).word("0").word(FIRST_ELEMENTS.to_string())
+        let ask = |key: &Bytes| {
+            self.ask("VALUE", shard, bucket, key).word("0").word(FIRST_ELEMENTS.to_string())
         };
         let (asks, mut all) = (Vec::from_iter(keys.iter().map(ask)), Vec::new());
         for answer in client.pipeline(&asks) {
