@@ -10,9 +10,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// CPU seconds that processes have used so far, in user and kernel.
 pub fn cpu_seconds(processes: &[u32]) -> f64 {
-    let ticks: u64 = processes.iter().map(|id| cpu_ticks(*id).unwrap_or(0)).sum();
+    let ticks: u64 = processes.iter().map(|id| cpu_ticks(*id, 11).unwrap_or(0)).sum();
     // Linux shows ticks of 10 ms to programs, whatever it uses itself.
     ticks as f64 / 100.0
+}
+
+/// The same for the children of this process that have ended, and that it has waited for.
+pub fn children_cpu_seconds() -> f64 {
+    cpu_ticks(std::process::id(), 13).unwrap_or(0) as f64 / 100.0
 }
 
 /// Waits up to two minutes for the flushes and compactions that follow a load.
@@ -27,11 +32,12 @@ pub fn wait_until_idle(processes: &[u32]) {
 }
 
 /// The sum of `utime` and `stime` in /proc/ID/stat.
-fn cpu_ticks(process: u32) -> Option<u64> {
+/// The sum of a field of a process's `stat`, counted from behind its name, and of the next one.
+fn cpu_ticks(process: u32, field: usize) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     let after_name = stat.rsplit_once(") ")?.1;
     let fields: Vec<&str> = after_name.split(' ').collect();
-    Some(fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?)
+    Some(fields.get(field)?.parse::<u64>().ok()? + fields.get(field + 1)?.parse::<u64>().ok()?)
 }
 
 /// A process and its children: PostgreSQL has one for each connection.

@@ -132,7 +132,7 @@ servers, and then asks a bucket of one shard and one of many for single keys.
 size counts the bytes that one node writes and keeps. MySQL is installed with micromamba, and so is
 Kvrocks unless UNDERPIN_KVROCKS names it.
 
-  --only LIST         of overwrites, rows, backup, optimize, drop, cache, long  [all but long]
+  --only LIST         of overwrites, rows, backup, optimize, drop, cache, backups, long  [all but long]
   --keys LIST         the sizes of overwrites                           [400000,4000000]
   --rows LIST         the sizes of the SQL table                        [500000,5000000]
   --size N            percent of the data of backup, optimize, drop and cache   [100]

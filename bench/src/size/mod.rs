@@ -5,10 +5,12 @@
 //! | [`overwrites`] | overwrites at several sizes, beside Kvrocks |
 //! | [`rows`] | the load and the drop of a SQL table at several sizes, beside MySQL |
 //! | [`space`] | the bytes that a backup, `OPTIMIZE TABLE`, `DROP TABLE` and a cache cost |
+//! | [`backups`] | the cost of a backup and of an archive for each GB, at two sizes |
 //! | [`long`] | one large store with expiry, a reader, a backup and a restart |
 //! | [`keys`], [`node`], [`watch`] | the load generator, the server, and the measuring |
 //! | [`options`], [`page`] | the command line and the report |
 
+mod backups;
 mod keys;
 mod long;
 mod node;
@@ -52,6 +54,11 @@ pub fn run(options: &Options) -> io::Result<()> {
         }
         progress.say("the scenarios that count bytes");
         side_by_side(options, &mut page);
+        if options.has(Scenario::Backups) {
+            progress.say("backups and archives at two sizes");
+            let done = backups::measure(options, &mut page);
+            page.note_failure(Scenario::Backups, done);
+        }
         if options.has(Scenario::Long) {
             progress.say("the long run");
             let done = long::measure(options, &mut page);

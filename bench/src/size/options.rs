@@ -12,17 +12,19 @@ pub enum Scenario {
     Optimize,
     Drop,
     Cache,
+    Backups,
     Long,
 }
 
 impl Scenario {
-    const ALL: [Scenario; 7] = [
+    const ALL: [Scenario; 8] = [
         Self::Overwrites,
         Self::Rows,
         Self::Backup,
         Self::Optimize,
         Self::Drop,
         Self::Cache,
+        Self::Backups,
         Self::Long,
     ];
 

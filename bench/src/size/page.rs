@@ -24,6 +24,8 @@ pub struct Page {
     pub overwrites: Table,
     /// The same for the SQL table.
     pub rows: Table,
+    /// The costs of backups and archives.
+    pub backups: Table,
     /// The long run.
     pub long: Table,
     goals: Vec<(Goal, f64)>,
@@ -65,6 +67,7 @@ impl Page {
             ("Goals", self.goals_text()),
             ("Overwrites", self.overwrites.text()),
             ("A SQL table", self.rows.text()),
+            ("Backups and archives", self.backups.text()),
             ("The long run", self.long.text()),
         ];
         for (title, table) in tables {
