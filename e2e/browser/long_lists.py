@@ -106,7 +106,10 @@ def topics(browser):
 
 def tables(browser):
     page = {"requests": 0, "kib": 0, "rows": 50}
-    opens(browser, "sql?database=shop", f"{COUNT:,} tables", requests=1, kib=COUNT / 20, rows=50)
+    # One request has the names, and one the sizes.
+    listed = "item_00049\tBASE TABLE\t0 B"
+    opens(browser, "sql?database=shop", listed, requests=2, kib=COUNT / 8, rows=50)
+    browser.sees(f"{COUNT:,} tables")
     presses(browser, "Next page", "item_00099", **page)
     types(browser, "0099", "11 tables", **page)
     opens(browser, "sql?database=shop&table=item_00999", "First rows", requests=2, kib=2, rows=0)

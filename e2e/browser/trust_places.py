@@ -7,7 +7,7 @@ from trust_truth import sql
 from views import VIEWS, picture
 
 OFFERED = "return [...document.querySelectorAll('#sidebar a:not([hidden])')].map((it) => it.hash)"
-FOR_ALL = {"#/availability", "#/requests", "#/rpc", "#/lab"}
+FOR_ALL = {"#/availability", "#/requests", "#/usage", "#/rpc", "#/lab"}
 
 
 def paging_through_records(browser):
@@ -77,7 +77,7 @@ def long_lists(browser):
 
 
 def a_restricted_user(browser):
-    sql("CREATE DATABASE own; CREATE TABLE own.t (id INT PRIMARY KEY)")
+    sql("CREATE DATABASE shop; CREATE DATABASE own; CREATE TABLE own.t (id INT PRIMARY KEY)")
     redis("SET", "app:1", "mine")
     redis("ACL", "SETUSER", "clerk", "on", ">sesame", "%S~sql:select:own.t")
     log_in(browser, "clerk", "sesame")
@@ -86,7 +86,7 @@ def a_restricted_user(browser):
     assert "Replication" not in browser.find("main").text
     picture(browser, "restricted start")
     assert not [it for it in redis("ACL", "LOG") if "clerk" in it]
-    for part in {it for it in VIEWS if "=" not in it or it.startswith("sql?part")}:
+    for part in {it for it in VIEWS if "=" not in it or it.startswith("sql?")}:
         visit(browser, part)
         assert count(browser, "main :is(.is-bad, p.bad)") == 0, (part, browser.find("main").text)
 
@@ -119,6 +119,26 @@ def caches(browser):
     browser.sees("string, 9.8 KiB", "main .list")
 
 
+def measured():
+    return shop.api("/v1/usage?kind=sql-database")["items"]
+
+
+def kib(size):
+    return f"{size / 1024:.1f} KiB"
+
+
+def sizes(browser):
+    """The cards, the lists and the view of sizes have the same figures."""
+    sql("CREATE DATABASE sized; CREATE TABLE sized.t AS SELECT REPEAT('x', 50000) AS b")
+    browser.until("the row", lambda: measured()[0]["bytes"] > 50_000)
+    own = kib(measured()[0]["bytes"])
+    for part in ["sql?filter=sized", "sql?database=sized", "usage?kind=sql-table&filter=sized"]:
+        visit(browser, part)
+        browser.until(f"the size in {part}", lambda: column(browser, "size") == [own])
+    visit(browser, "")
+    browser.sees(kib(sum(it["bytes"] for it in measured())), ".card[href='#/sql']")
+
+
 def the_raft_scene(browser):
     """It follows the scene's hint, and pauses the leader before the script would kill it."""
     faults = "return document.querySelector('.faults').innerText"
@@ -148,5 +168,6 @@ ALL = [
     a_restricted_user,
     long_lists,
     caches,
+    sizes,
     the_raft_scene,
 ]

@@ -20,6 +20,8 @@ VIEWS = {
     "?service=transactions": "Stuck",
     "availability": "role\tnode\tepoch",
     "requests": "computed longest",
+    "usage": "what one replica stores",
+    "usage?kind=sql-table": "shop.orders",
     "shards": "order-cache",
     "archive": "Archive",
     "users": "default\ton",

@@ -7,6 +7,7 @@ use crate::metrics::Registry;
 use crate::role::Role;
 use crate::secrets::Secrets;
 use crate::service::{Action, Service};
+use crate::usage::{Item, Meter, Question};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
 use base::Bytes;
@@ -221,6 +222,24 @@ impl Context {
     /// The probes of all services, by the services' names.
     pub fn probes(&self) -> Vec<(&'static str, Probe)> {
         self.host.hooks().probes()
+    }
+
+    /// Registers what measures this service's things of these kinds, for `underpin usage`, the web
+    /// page and the metrics. It must not read large data, and an error is a text for users.
+    pub fn meter<F>(
+        &self,
+        kinds: &'static [&'static str],
+        measure: impl Fn(Question) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<Vec<Item>, String>> + Send + 'static,
+    {
+        let measure = Arc::new(move |question| Box::pin(measure(question)) as Later<_>);
+        self.host.hooks().add_meter(Meter { kinds, measure });
+    }
+
+    /// The meters of all services.
+    pub fn meters(&self) -> Vec<Meter> {
+        self.host.hooks().meters()
     }
 
     /// Has a role handed over at a planned stop, and shown in the cluster's status.

@@ -1,6 +1,7 @@
-//! What the services of a node have registered: probes, objections, roles and work before a stop.
+//! What the services of a node have registered: probes, objections, roles, meters and work before a stop.
 
 use crate::role::Role;
+use crate::usage::Meter;
 use futures_util::future::join_all;
 use handle::Later;
 use handle::db::Database;
@@ -53,6 +54,7 @@ struct Lists {
     readiness: Vec<(&'static str, Hook<Option<String>>)>,
     probes: Vec<(&'static str, Probe)>,
     roles: Vec<(&'static str, Role)>,
+    meters: Vec<Meter>,
 }
 
 impl Probed {
@@ -107,6 +109,14 @@ impl Hooks {
 
     pub(crate) fn add_role(&self, service: &'static str, role: &Role) {
         self.lists().roles.push((service, role.clone()));
+    }
+
+    pub(crate) fn add_meter(&self, meter: Meter) {
+        self.lists().meters.push(meter);
+    }
+
+    pub(crate) fn meters(&self) -> Vec<Meter> {
+        self.lists().meters.clone()
     }
 
     pub(crate) fn objections_to_stopping(&self, node: u64) -> Later<Vec<Objection>> {

@@ -22,6 +22,7 @@
 //! | [`resources`] | the compute pool, the memory budget and supervised tasks |
 //! | [`http`] | runs HTTP requests within those limits |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
+//! | [`usage`] | the sizes of what a service stores, for `underpin usage` |
 //! | [`quota`] | a user's limits on connections, requests and bytes |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
 //! | [`restore`] | how a restore treats its rows in a cluster that has some already |
@@ -50,6 +51,7 @@ mod scram;
 pub mod secrets;
 mod service;
 pub mod testing;
+pub mod usage;
 mod users;
 mod verifier;
 

@@ -6,7 +6,7 @@ use crate::services::hooks::{WithBackupHooks, all_backup_hooks};
 use crate::{
     bench, bucket, certificates, completions, config_command, dev, format, health, id, import,
     init, kv, levels, lock, manual, node_command, rebalance, recover, replicas, report, ring,
-    secrets, server, shard, status, traces, tree, upgrade, users,
+    secrets, server, shard, status, traces, tree, upgrade, usage, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
 use sql::saved_binlog;
@@ -33,6 +33,7 @@ enum Noun {
     #[command(subcommand)]
     Config(config_command::Verb),
     Status(status::Args),
+    Usage(usage::Args),
     Trace(traces::Args),
     Health(health::Args),
     Bench(bench::Args),
@@ -161,6 +162,7 @@ fn run(noun: Noun) -> Done {
         Noun::Server(args) => server::run(&args),
         Noun::Config(verb) => config_command::run(&verb),
         Noun::Status(args) => status::run(&args),
+        Noun::Usage(args) => usage::run(&args),
         Noun::Trace(args) => traces::run(&args),
         Noun::Health(args) => health::run(&args),
         Noun::Bench(args) => bench::run(&args),

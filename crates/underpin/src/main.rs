@@ -49,6 +49,7 @@ mod traces;
 mod tree;
 mod tuning;
 mod upgrade;
+mod usage;
 mod users;
 mod version;
 

@@ -87,12 +87,15 @@ export async function ask(path, body, method = body === undefined ? "GET" : "POS
   return send(path, { method, headers, body: JSON.stringify(body), signal }, reviver);
 }
 
-/** Like `ask`, for the routes of services, whose errors are JSON with a `message`. */
+/** Like `ask`, for the routes of services, whose errors are JSON with a `message`, and perhaps a `code`. */
 export async function call(path, body, method, options) {
   try {
     return await ask(path, body, method, options);
   } catch (error) {
-    if (error.message.startsWith("{")) error.message = JSON.parse(error.message).message;
+    if (error.message.startsWith("{")) {
+      const { message, code } = JSON.parse(error.message);
+      Object.assign(error, { message, code });
+    }
     throw error;
   }
 }

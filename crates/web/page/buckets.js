@@ -3,7 +3,9 @@
 import { button, form, redis as plan } from "./action.js";
 import * as api from "./api.js";
 import { field, h, label, line } from "./dom.js";
+import { size } from "./format.js";
 import { mayUse } from "./permissions.js";
+import { sizeCells } from "./usage.js";
 import { lookAgain, view } from "./view.js";
 import { paged } from "./widgets.js";
 
@@ -20,8 +22,9 @@ const KINDS = {
 export default function buckets(at) {
   if (at.has("name")) return one(at.get("name"));
   const list = view(async (again) => {
-    const rows = (await api.buckets()).map((bucket) => row(bucket, again));
-    return rows.length ? paged(["bucket", "number", "kind", "replicas", "shards", ""], rows)
+    const sizeOf = sizeCells({ kind: "key-bucket,cache" });
+    const rows = (await api.buckets()).map((bucket) => row(bucket, sizeOf(bucket.name), again));
+    return rows.length ? paged(["bucket", "number", "size", "kind", "replicas", "shards", ""], rows)
       : h("p", {}, "There are only the ", h("a", { href: "#/keys" }, "sixteen databases"), ".");
   });
   return h("div", {}, h("h1", {}, "Key buckets"), list, h("h2", {}, "New bucket"), maker(list.again));
@@ -40,10 +43,11 @@ export function chooser(now) {
   return node;
 }
 
-function row({ name, number, kind, copies, read, write, shards }, again) {
+function row({ name, number, kind, copies, read, write, shards }, sizeCell, again) {
   return [
     h("a", { class: "mono", href: `#/keys?db=${number}` }, line(name)),
     `${number}`,
+    sizeCell,
     KINDS[kind]?.text ?? kind,
     kind === "leaderless" ? `${copies}: ${read} to read, ${write} to write` : `${copies}`,
     shards && h("a", { href: `#/buckets?${new URLSearchParams({ name })}` }, shards === 1 ? "1 shard" : `${shards} shards`),
@@ -75,11 +79,11 @@ function one(name) {
       ...(ordered ? [it.from ? { data: it.from } : "the first"] : []),
       it.nodes.map((node) => `n${node}`).join(" "),
       it.leader > 0 ? `n${it.leader}` : h("span", { class: "bad" }, "✖ none"),
-      it.bytes,
+      { figure: size(it.bytes) },
       it.requests,
     ]);
     return [
-      paged(["shard", ...(ordered ? ["from key"] : []), "nodes", "leader", "bytes", "requests/s"], rows),
+      paged(["shard", ...(ordered ? ["from key"] : []), "nodes", "leader", "size", "requests/s"], rows),
       h("div", { class: "row" }, lookAgain(again), h("a", { href: `#/keys?db=${bucket.number}` }, "Its keys")),
       h("h2", {}, "Change a shard"), mover(shards, again), ordered && splitter(shards, again),
     ];

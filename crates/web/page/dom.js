@@ -12,15 +12,16 @@ export function h(tag, given = {}, ...children) {
   return node;
 }
 
-/** A table of cells; a cell is a text, an element, or { data } for what is stored. */
+/** A table of cells; a cell is a text, an element, a number, { figure } for one as text, or { data } for what is stored. */
 export function table(heads, rows) {
+  const isFigure = (content) => typeof content === "number" || content?.figure !== undefined;
   const cell = (content, at) => {
     const [kind, inside] = content?.data !== undefined ? [/\n$/.test(content.data) ? "data ends-line" : "data", shown(content.data)]
-      : typeof content === "number" ? ["number", content.toLocaleString("en")] : [null, content ?? "–"];
+      : isFigure(content) ? ["number", content.figure ?? content.toLocaleString("en")] : [null, content ?? "–"];
     return h("td", { class: kind, "data-head": heads[at] }, inside);
   };
   return h("div", { class: heads.length > 3 ? "table broad" : "table" }, h("table", {},
-    h("thead", {}, h("tr", {}, heads.map((head, at) => h("th", { scope: "col", class: typeof rows[0]?.[at] === "number" && "number" }, head)))),
+    h("thead", {}, h("tr", {}, heads.map((head, at) => h("th", { scope: "col", class: isFigure(rows[0]?.[at]) && "number" }, head)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map(cell))))));
 }
 

@@ -5,6 +5,7 @@ import { barChart, lineChart, plot } from "./charts.js";
 import { h, line } from "./dom.js";
 import { milliseconds, perSecond, short, size } from "./format.js";
 import { CARDS, CHARTS, pointsOf } from "./metrics.js";
+import { measure, total } from "./usage.js";
 import { address, badge, facts } from "./widgets.js";
 
 /** So many of the newest points are fetched again, since a node may have been late with its part. */
@@ -16,6 +17,8 @@ const PAUSE_PER_ITEM_MS = 30;
 const HEALTH_EVERY_MS = 6000;
 const BARS_MAX = 8;
 const HEALTH_TONES = { up: "good", degraded: "poor", down: "bad" };
+/** What counts for the size on each card. */
+const SIZED = { "": "redis-database,key-bucket,cache", sql: "sql-database", topics: "topic", files: "s3-bucket" };
 
 let mayListShards = true;
 
@@ -29,21 +32,25 @@ async function bucketShards() {
   }
 }
 
-/** A function that returns what `fetch` last came to, and starts it again when that is due. It never waits. */
-function cached(everyMs, fetch) {
+/** A function that returns what `fetch` last came to, and starts it again after `pauseMs` of that. It never waits. */
+function cached(pauseMs, fetch) {
   let [value, due] = [null, 0];
   return () => {
     if (Date.now() >= due) {
       due = Infinity;
-      fetch().catch(() => null).then((found) => ([value, due] = [found, Date.now() + Math.max(everyMs, PAUSE_PER_ITEM_MS * (found?.length ?? 0))]));
+      fetch().catch(() => null).then((found) => ([value, due] = [found, Date.now() + pauseMs(found)]));
     }
     return value;
   };
 }
 
-const knownBuckets = cached(NAMES_EVERY_MS, api.knownBuckets);
-const knownShards = cached(NAMES_EVERY_MS, bucketShards);
-const knownHealth = cached(HEALTH_EVERY_MS, async () => (await api.ask("/v1/availability")).services);
+const afterList = (list) => Math.max(NAMES_EVERY_MS, PAUSE_PER_ITEM_MS * (list?.length ?? 0));
+const afterSizes = (known) => (known && total(known.items) === null ? HEALTH_EVERY_MS : afterList(known?.items));
+const knownBuckets = cached(afterList, api.knownBuckets);
+const knownShards = cached(afterList, bucketShards);
+const knownHealth = cached(() => HEALTH_EVERY_MS, async () => (await api.ask("/v1/availability")).services);
+/** Each card asks for itself, so that none waits for another service. */
+const knownSizes = Object.fromEntries(Object.entries(SIZED).map(([service, kind]) => [service, cached(afterSizes, () => measure({ kind }))]));
 
 const sum = (bars) => bars.reduce((total, bar) => total + bar.value, 0);
 const largest = (bars) => bars.filter((bar) => bar.value > 0).sort((one, other) => other.value - one.value).slice(0, BARS_MAX);
@@ -58,14 +65,14 @@ export default function load(service, { stepMs, spanMs }) {
   const bars = service === "" ? barCharts() : null;
   let points = [];
   const refresh = async () => {
-    [knownBuckets, knownShards, knownHealth].forEach((start) => start());
+    [knownBuckets, knownShards, knownHealth, ...Object.values(knownSizes)].forEach((start) => start());
     const kept = points.slice(0, -POINTS_AGAIN);
     const overview = await api.ask(`/v1/overview?step_ms=${stepMs}&after=${kept.at(-1)?.at_ms ?? 0}`);
     // The newest step may not be over yet.
     const fresh = overview.series.map((point) => ({ ...point, at_ms: Math.min(point.at_ms, overview.now_ms) }));
     points = [...kept, ...fresh].filter((point) => point.at_ms > overview.now_ms - spanMs);
     lines.forEach((chart) => chart.draw(pointsOf(points, service), stepMs));
-    cards.forEach((it) => it.draw(points, stepMs, overview));
+    cards.forEach((it) => it.draw(points, stepMs));
     bars?.draw(overview);
     return overview.nodes;
   };
@@ -78,13 +85,13 @@ function card({ title, view, service, rate, unit, errors }) {
   const node = h("a", { class: "card", href: address(view) },
     h("div", { class: "title" }, h("span", {}, title), state), h("div", { class: "rate" }, now, ` ${unit}`), curve, details);
   node.showHealth = (status) => state.replaceChildren(healthOf(service, status));
-  node.draw = (series, stepMs, overview) => {
+  node.draw = (series, stepMs) => {
     const points = pointsOf(series, service);
     const newest = points.at(-1) ?? {};
     now.textContent = short(newest[rate]);
     if (points.length > 0) curve.draw(points, stepMs, Math.max(1, ...points.map((point) => point[rate] ?? 0)));
     details.replaceChildren(facts([
-      ["p99", milliseconds(newest.latency_p99_ms)], ["errors", perSecond(newest[errors])], spaceOf(service, newest, overview),
+      ["p99", milliseconds(newest.latency_p99_ms)], ["errors", perSecond(newest[errors])], sizeOf(service),
     ], "figures"));
   };
   return node;
@@ -102,14 +109,10 @@ function healthOf(service, status) {
   return badge(health, HEALTH_TONES[health] ?? "faint");
 }
 
-function spaceOf(service, newest, overview) {
-  if (service === "") return ["keys", short(overview.keys.reduce((total, it) => total + it.keys, 0))];
-  if (service === "files") return ["on disk", size(newest.stored_bytes)];
-  const shards = knownShards()?.filter((it) => it.bucket === { sql: "_sql", topics: "_logs" }[service]);
-  const bytes = shards?.reduce((total, it) => total + it.bytes, 0);
-  // A small shard of rows is measured again only after a mebibyte of writes.
-  const isRough = service === "sql" && shards?.length > 0 && bytes < 2 ** 20;
-  return ["size", isRough ? `< ${shards.length + 1} MiB` : size(bytes)];
+function sizeOf(service) {
+  const known = knownSizes[service]();
+  const text = !known || known.failures.length > 0 ? "–" : total(known.items) === null ? "counting" : size(total(known.items));
+  return ["size", h("span", { title: known?.meaning }, text)];
 }
 
 function barCharts() {

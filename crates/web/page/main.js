@@ -29,15 +29,16 @@ import * as sidebar from "./sidebar.js";
 import slow from "./slow.js";
 import * as tabs from "./tabs.js";
 import tree from "./tree.js";
+import usage from "./usage.js";
 import users from "./users.js";
 import { trouble } from "./view.js";
 import { address, current, go, heading, note } from "./widgets.js";
 
 const PARTS = {
-  "": overview, requests, shards, archive, users, search, buckets, caches, keys, tree, locks, ids, slow, console: console_, ...tabs,
+  "": overview, requests, usage, shards, archive, users, search, buckets, caches, keys, tree, locks, ids, slow, console: console_, ...tabs,
 };
 /** Every user has these views, so they are no place to begin. */
-const FOR_ALL = ["availability", "requests", "rpc", "lab"];
+const FOR_ALL = ["availability", "requests", "usage", "rpc", "lab"];
 const EVERY_MS = 2000;
 /** A node counts as silent when it has not answered for so long. */
 const PATIENCE_MS = 5000;

@@ -46,7 +46,7 @@ function row(shard) {
     name.startsWith("_") ? name : h("a", { href: address("buckets", { name }) }, name),
     nodesOf(shard),
     shard.leader > 0 ? `n${shard.leader}` : badge("none", "bad"),
-    size(shard.bytes),
+    { figure: size(shard.bytes) },
     shard.requests,
     change(shard) ? badge(change(shard), "poor") : "in place",
   ];

@@ -14,6 +14,7 @@
 //! | `/v1/permissions` | what the user who asks may do; see [`permissions`] |
 //! | `/v1/status` | the cluster at a glance; see [`status`] |
 //! | `/v1/overview` | the load of all nodes; see [`overview`] |
+//! | `/v1/usage` | the sizes of tables, topics, buckets and caches; see [`usage`] |
 //! | `/v1/backups` | the ages of the last backup and of the archives; see [`backups`] |
 //! | `/v1/nodes/…/safe-to-stop` | whether a node may stop; see [`stopping`] |
 //! | `/v1/redis` | Redis' commands; see [`redis`] |
@@ -59,6 +60,7 @@ mod stopping;
 mod traced;
 mod tree;
 mod upkeep;
+mod usage;
 mod watch;
 
 pub use password::LoginQueues;
@@ -147,6 +149,7 @@ pub(crate) struct Site {
     history: history::History,
     reporter: Arc<overview::Reporter>,
     upkeep: Arc<upkeep::Upkeep>,
+    usage: usage::Gauges,
     checks: Vec<Arc<dyn Check>>,
     paused: paused::Paused,
     peers: Option<kit::Peers>,
@@ -179,6 +182,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let db = services.context.as_ref().map(|context| context.database().clone());
     let site = Arc::new(Site {
         upkeep: upkeep::Upkeep::start((node.node(), db), options.certificates, &services.metrics),
+        usage: usage::Gauges::new(&services.metrics),
         paused: paused::Paused::default(),
         nodes: vec![node],
         guarded: !options.exposed,
@@ -207,6 +211,7 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         .route("/v1/permissions", post(permissions::show))
         .route("/v1/status", get(status::status))
         .route("/v1/backups", get(backups::ages))
+        .route("/v1/usage", get(usage::show))
         .route("/v1/overview", get(overview::overview))
         .route("/v1/nodes/{node}/safe-to-stop", get(stopping::safe_to_stop))
         .route("/livez", get(health::live))

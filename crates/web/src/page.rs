@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 33] = [
+const FILES: [(&str, &str); 34] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -35,6 +35,7 @@ const FILES: [(&str, &str); 33] = [
     ("locks.js", include_str!("../page/locks.js")),
     ("ids.js", include_str!("../page/ids.js")),
     ("console.js", include_str!("../page/console.js")),
+    ("usage.js", include_str!("../page/usage.js")),
     ("view.js", include_str!("../page/view.js")),
     ("login.js", include_str!("../page/login.js")),
     ("buckets.js", include_str!("../page/buckets.js")),

@@ -25,8 +25,8 @@ pub trait Permissions: Debug + Send + Sync {
     /// The user who has this name now.
     fn user(&self, name: &[u8]) -> Option<User>;
 
-    /// Whether the user may run a command in database 0. `None` if there is no such command.
-    fn judge(&self, user: &User, command: &[Bytes]) -> Option<Result<(), Denied>>;
+    /// Whether the user may run a command in a database or bucket. `None` if there is no such command.
+    fn judge(&self, user: &User, command: &[Bytes], bucket: &str) -> Option<Result<(), Denied>>;
 }
 
 pub(crate) async fn show(
@@ -43,7 +43,7 @@ pub(crate) async fn show(
     let caller = context.login_request(&head.headers, &head.extensions).await;
     let user = caller.and_then(|it| permissions.user(&it.user).ok_or(kit::Denied::Login));
     let user = user.map_err(IntoResponse::into_response)?;
-    let verdicts = commands.iter().map(|command| match permissions.judge(&user, command) {
+    let verdicts = commands.iter().map(|command| match permissions.judge(&user, command, "0") {
         Some(Ok(())) => "allowed",
         Some(Err(Denied::Command(_))) | None => "refused",
         Some(Err(_)) => "other keys",

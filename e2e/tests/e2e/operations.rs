@@ -43,3 +43,8 @@ fn deep_3000_partitions_restart_on_a_tenth_of_a_core() {
 fn deep_the_page_works_below_a_path_of_a_proxy() {
     run("test_page.py");
 }
+
+#[test]
+fn usage_shows_the_size_of_everything_that_a_user_may_see() {
+    run("test_usage.py");
+}

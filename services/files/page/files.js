@@ -10,6 +10,7 @@ import { folderMaker, uploader } from "./files-upload.js";
 import { emptiness, uploads, versions } from "./files-versions.js";
 import { size, utc } from "./format.js";
 import { mayIn } from "./permissions.js";
+import { sizeCells } from "./usage.js";
 import { lookAgain, view } from "./view.js";
 import { address, badge, go, heading, here, listing, note, tabs } from "./widgets.js";
 
@@ -24,10 +25,10 @@ const buckets = async () => all(await read(""), "Bucket").map((entry) => ({ buck
 files.search = { "S3 buckets": async () => (await buckets()).map(({ bucket }) => [bucket, address("files", { bucket })]) };
 
 async function overview(again) {
-  const found = await buckets();
+  const [sizeOf, found] = [sizeCells({ kind: "s3-bucket" }), await buckets()];
   const row = ({ bucket, created }) => {
     const remove = () => ({ cli: `underpin fs rb ${url(bucket)}`, run: () => s3("DELETE", bucket) });
-    return [link({ bucket }, bucket), utc(created), button("Delete", remove, { confirm: `Delete the bucket ${bucket}? It must be empty.`, then: again })];
+    return [link({ bucket }, bucket), sizeOf(bucket), utc(created), button("Delete", remove, { confirm: `Delete the bucket ${bucket}? It must be empty.`, then: again })];
   };
   const name = h("input", { required: true, minlength: 3, maxlength: 63 });
   const create = () => ({
@@ -36,7 +37,7 @@ async function overview(again) {
   });
   return [
     heading("Files", lookAgain(again)),
-    listing(["bucket", "created", "actions"], found, { noun: "bucket", text: (it) => it.bucket, row }),
+    listing(["bucket", "size", "created", "actions"], found, { noun: "bucket", text: (it) => it.bucket, row }),
     form("Create bucket", [label("Name", name)], create, { then: again }),
     // Asking for the status starts the store's background tasks, which an unused store spares.
     found.length > 0 && mayIn("files", "status") && view(capacity),
@@ -82,9 +83,9 @@ function bucketView(query) {
   return h("div", {},
     heading(trail(bucket, prefix), lookAgain(body.again)),
     tabs("Bucket", PARTS, part, (part) => address("files", { bucket, prefix, part })),
+    isList && part === "" && [uploader(bucket, prefix, body.again), folderMaker(bucket, prefix)],
     isList && h("form", { onsubmit }, h("div", { class: "row" }, wanted, h("button", {}, "Find"))),
-    body,
-    isList && part === "" && [uploader(bucket, prefix, body.again), folderMaker(bucket, prefix)]);
+    body);
 }
 
 async function folder(bucket, prefix, find, after, again) {
@@ -92,7 +93,7 @@ async function folder(bucket, prefix, find, after, again) {
     "list-type": 2, "encoding-type": "url", "max-keys": PAGE_KEYS, "continuation-token": after, delimiter: "/", prefix: prefix + find,
   });
   const folders = all(page, "CommonPrefixes").map((entry) => decoded(entry, "Prefix"))
-    .map((inner) => [link({ bucket, prefix: inner }, line(inner.slice(prefix.length))), "", "", ""]);
+    .map((inner) => [link({ bucket, prefix: inner }, line(inner.slice(prefix.length))), { figure: "" }, "", ""]);
   const rows = [...folders, ...all(page, "Contents").map((entry) => object(bucket, prefix, entry, again))];
   const next = text(page, "NextContinuationToken");
   return [
@@ -117,7 +118,7 @@ function object(bucket, prefix, entry, again) {
   });
   return [
     name === "" ? h("span", { class: "faint" }, "(this folder)") : { data: line(name) },
-    size(text(entry, "Size")),
+    { figure: size(text(entry, "Size")) },
     utc(text(entry, "LastModified")),
     h("div", { class: "row" },
       h("a", { href: address("files", { bucket, prefix, find: name, part: "versions" }) }, "Versions"),

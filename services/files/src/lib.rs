@@ -15,6 +15,7 @@
 //! | `routes` | the HTTP port: S3 with the cluster's login, the status, quotas, leases, and blobs |
 //! | `pins`, `mount_routes` | what keeps the open files of mounts readable, and finds their links |
 //! | `degraded` | lists the objects that lack redundancy |
+//! | `usage` | the sizes of buckets, for `underpin usage` |
 //! | `peers`, `disks` | connect the chunk store to the other nodes and to this node's disks |
 //! | `health` | its probe, and its objections to a stop and to readiness |
 //! | `backup`, `drain` | its parts of `underpin backup` and `underpin node remove` |
@@ -38,6 +39,7 @@ mod s3;
 mod settings;
 #[cfg(test)]
 mod simulation;
+mod usage;
 
 use kit::{Context, Listener, Service, Started, Tab};
 use namespace::Namespace;
@@ -90,6 +92,7 @@ fn start(context: &Context) -> Result<Started, String> {
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
     health::register(context, &namespace);
+    usage::register(context, &namespace);
     pins::spawn_sweeper(context, &namespace);
     metrics::follow_quotas(context, &namespace);
     rules::lifecycle::spawn(context, &namespace);

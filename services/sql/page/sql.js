@@ -9,6 +9,7 @@ import { duration, short, utc } from "./format.js";
 import { mayIn } from "./permissions.js";
 import { keep, kept } from "./place.js";
 import { replication } from "./sql-replication.js";
+import { sizeCells } from "./usage.js";
 import { lookAgain, trouble, view } from "./view.js";
 import { address, facts, heading, here, listing, note, paged, remember, tabs } from "./widgets.js";
 
@@ -71,7 +72,8 @@ sql.search = {
 };
 
 /** Runs statements in a session of their own. */
-const send = (text, database, signal) => call("/v1/sql", { sql: text, database: database || null }, "POST", { signal });
+const send = (text, database, signal) => call("/v1/sql", { sql: text, database: database || null }, "POST", { signal })
+  .catch((error) => Promise.reject(DENIED.includes(error.code) ? new Refused(403, error.message) : error));
 
 async function resultsOf(text, database, signal) {
   const answer = await send(text, database, signal);
@@ -91,13 +93,15 @@ async function schemas(database, name) {
   const text = ([found]) => found;
   if (database === "") {
     const [{ rows }] = await resultsOf("SHOW DATABASES");
-    return listing(["database"], rows, { noun: "database", text, row: ([found]) => [link(found, { database: found })] });
+    const sizeOf = sizeCells({ kind: "sql-database" });
+    return listing(["database", "size"], rows, { noun: "database", text, row: ([found]) => [link(found, { database: found }), sizeOf(found)] });
   }
   const path = h("p", {}, link("All databases", {}), " / ", link(database, { database }));
   if (name === "") {
     const [{ rows }] = await resultsOf("SHOW FULL TABLES", database);
-    const row = ([found, type]) => [link(found, { database, table: found }), type];
-    return [path, listing(["name", "type"], rows, { noun: "table", text, row })];
+    const sizeOf = sizeCells({ kind: "sql-table", database });
+    const row = ([found, type]) => [link(found, { database, table: found }), type, sizeOf(found)];
+    return [path, listing(["name", "type", "size"], rows, { noun: "table", text, row })];
   }
   const [definition] = await resultsOf(`SHOW CREATE TABLE ${quoted(name)}`, database);
   const first = await resultsOf(`SELECT * FROM ${quoted(name)} LIMIT 20`, database).then((results) => shown({ results }), trouble);

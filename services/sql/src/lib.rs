@@ -34,6 +34,7 @@
 //! | `results` | receives rows and warnings |
 //! | `variables` | defines the system variables, and holds a session's values |
 //! | `engine` | holds what a node's sessions share |
+//! | `usage` | measures databases and tables for `underpin usage` |
 //! | `creators` | keeps the privileges that a routine's creator gets |
 //! | `session` | holds one client's state, with its transactions and locks |
 //! | `topic_tables` | lets statements use topics and consumers' offsets as tables |
@@ -100,6 +101,7 @@ mod syntax;
 mod tests;
 mod text;
 mod topic_tables;
+mod usage;
 mod users;
 mod util;
 mod variables;
@@ -220,6 +222,7 @@ fn start(context: &Context) -> Result<Started, String> {
     sql_query::serve_fragments(&engine.store, context.resources().clone(), MYSQL.name);
     crate::replication::start(&engine);
     scheduler::start(&engine);
+    usage::register(&engine);
     let served = Arc::clone(&engine);
     let handler: StreamHandler =
         Arc::new(move |stream, peer| Box::pin(wire::serve(Arc::clone(&served), stream, peer)));

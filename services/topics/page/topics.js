@@ -79,7 +79,7 @@ async function topic(query, again) {
     heading(title(name), ranges, lookAgain(again), button("Delete", remove, { confirm: `Delete ${name} with all its records?`, then: leave })),
     facts([
       ["Records, at most", total((log) => log.end - log.start).toLocaleString("en")],
-      ["Size of one replica", size(total((log) => log.bytes))],
+      ["Size", size(total((log) => log.bytes))],
       ["Partitions", found.partitions],
       ["Quota", found.quota ? `${size(found.quota.used_bytes)} of ${size(found.quota.bytes)}` : "none"],
     ]),

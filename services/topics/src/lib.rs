@@ -23,7 +23,7 @@
 //! | `lag`, `lag_history` | how far groups are behind, now and over the last day |
 //! | `janitor` | what runs in the background: compaction, the metrics of lag, unfinished changes |
 //! | `purge` | deleting what a deleted topic has left behind |
-//! | `probe` | whether topics are available |
+//! | `probe`, `usage` | whether topics are available, and how large each is |
 //! | [`permissions`] | what users can be allowed |
 //! | `http`, `cli` | the HTTP API, and the commands that use it |
 //! | `backup` | the records in `underpin backup` and `underpin restore` |
@@ -58,6 +58,7 @@ mod sequences;
 mod tests;
 mod timestamps;
 mod topics;
+mod usage;
 mod validation;
 
 pub use catalog::{Catalog, Topic};
@@ -105,6 +106,7 @@ fn start(context: &Context) -> std::result::Result<Started, String> {
     let history = lag_history::LagHistory::start(&context.peers());
     janitor::start(context, &topics, &history);
     probe::register(context, &topics);
+    usage::register(context, &topics);
     let http = http::routes(context, &topics).layer(axum::Extension(history));
     Ok(Started { http, ..Started::default() })
 }

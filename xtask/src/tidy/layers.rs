@@ -240,6 +240,7 @@ const FOLDERS: &[Layered] = &[
             "results",
             "variables",
             "engine",
+            "usage",
             "creators",
             "session",
             "topic_tables",

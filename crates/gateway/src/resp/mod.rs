@@ -52,13 +52,14 @@ use wire::visitor::{Introduce, Visitor};
 pub use options::{ClusterMode, CommandObserver, Discovery, Options};
 pub use surroundings::{Addresses, CachePart, KeyCount, Member, ProcessUsage, Surroundings};
 
-/// Whether a user may run a command in database 0. `None` if there is no such command.
+/// Whether a user may run a command in a database or bucket. `None` if there is no such command.
 pub fn judge(
     user: &state::users::User,
     args: &[base::Bytes],
+    bucket: &str,
 ) -> Option<Result<(), state::users::Denied>> {
     let spec = table::find(args).ok().filter(|spec| spec.takes(args.len()))?;
-    Some(user.may(spec, args, b"0"))
+    Some(user.may(spec, args, bucket.as_bytes()))
 }
 
 /// All RESP connections of a node.

@@ -14,7 +14,7 @@ impl web::Permissions for Permissions {
         self.0.with_creation(name, |user, _| user.clone())
     }
 
-    fn judge(&self, user: &User, command: &[Bytes]) -> Option<Result<(), Denied>> {
-        gateway::resp::judge(user, command)
+    fn judge(&self, user: &User, command: &[Bytes], bucket: &str) -> Option<Result<(), Denied>> {
+        gateway::resp::judge(user, command, bucket)
     }
 }

@@ -85,15 +85,13 @@ pub(crate) async fn overview(
         collect(&site, live.collect(), now.saturating_sub(after), step_ms),
         usage::key_counts(node, status.nodes.len() as u32),
     );
-    // Each node knows the size of a cache's shards that it leads.
     let cache = |cache: &api::CacheStatus| {
-        let parts = reports.values().filter_map(|it| it["cache_bytes"][&cache.name].as_u64());
         json!({
             "bucket": cache.bucket.0,
             "name": cache.name,
             "limit_bytes": cache.limit.bytes,
             "policy": cache.limit.policy.name(),
-            "used_bytes": parts.sum::<u64>(),
+            "used_bytes": cache_bytes(&reports, &cache.name),
         })
     };
     let caches = Vec::from_iter(status.caches.iter().map(cache));
@@ -128,6 +126,21 @@ pub(crate) async fn overview(
         "caches": caches,
         "hot_shards": hottest(hot),
     })))
+}
+
+/// The size of each cache, by its name.
+pub(crate) async fn cache_sizes(site: &Site, status: &api::Status) -> BTreeMap<String, u64> {
+    if status.caches.is_empty() {
+        return BTreeMap::new();
+    }
+    let live = status.nodes.iter().filter(|it| it.live).map(|it| it.node.0);
+    let reports = collect(site, live.collect(), 0, STEP_MS).await;
+    status.caches.iter().map(|it| (it.name.clone(), cache_bytes(&reports, &it.name))).collect()
+}
+
+/// Each node knows the size of a cache's shards that it leads.
+fn cache_bytes(reports: &BTreeMap<u64, Value>, name: &str) -> u64 {
+    reports.values().filter_map(|it| it["cache_bytes"][name].as_u64()).sum()
 }
 
 /// The reports of those nodes that answer, with their points of the last `span_ms`.

@@ -17,6 +17,7 @@
 
 pub mod acl;
 mod buckets;
+pub mod count;
 pub mod events;
 pub mod listing;
 pub mod lock;

@@ -20,9 +20,10 @@
 //! snapshot, so its sum can be off by the churn while it ran, and it moves the counter only as far
 //! as it is certainly wrong.
 
+use super::count::Count;
 use super::rows::Row;
-use super::{Bucket, FILES, Head, Namespace, Object, Part, Upload, VersionId, Versioning};
-use super::{bucket_key, buckets, head_key, objects::Source, part_key, parts_prefix};
+use super::{Bucket, FILES, Namespace, Part, VersionId, Versioning};
+use super::{bucket_key, buckets, objects::Source, part_key};
 use crate::error::{Error, Result};
 use axum::http::StatusCode;
 use bytes::Bytes;
@@ -49,7 +50,6 @@ const PAUSE_FACTOR: u32 = 100;
 const PAUSE_MIN: Duration = Duration::from_secs(600);
 /// How long a delete waits for a counter. It must succeed although the disks are full.
 const COUNTER_TIMEOUT: Duration = Duration::from_secs(2);
-const PAGE_ROWS: usize = 500;
 
 /// A restored bucket is counted again, because a merge adds objects that its counter lacks. The
 /// tombstone of a bucket concerns only the cluster that has deleted it.
@@ -282,33 +282,11 @@ struct Recount<'a> {
 
 impl Recount<'_> {
     async fn sum(&mut self) -> Result<u64> {
-        let name = self.name;
-        let (mut sum, heads) = (0, head_key(name, ""));
-        for prefix in [heads, format!("v{name}\0").into(), format!("u{name}\0").into()] {
-            let mut range = Range::prefix(prefix).limit(PAGE_ROWS);
-            loop {
-                let page = self.db.range(&FILES, &range).await?;
-                for (key, value) in &page {
-                    sum += self.size_of(key, value.clone()).await?;
-                }
-                let Some((last, _)) = page.get(PAGE_ROWS - 1) else { break };
-                range = range.after(last);
-                self.mark(COUNTING, RECOUNT_LEASE).await?;
-            }
+        let mut count = Count::new(self.name);
+        while count.advance(self.db).await? {
+            self.mark(COUNTING, RECOUNT_LEASE).await?;
         }
-        Ok(sum)
-    }
-
-    async fn size_of(&self, key: &[u8], value: Bytes) -> Result<u64> {
-        match key[0] {
-            b'o' => Ok(Head::decode(value)?.latest.size()),
-            b'v' => Ok(Object::decode(value)?.size()),
-            _ => {
-                let parts = Range::prefix(parts_prefix(&Upload::decode(value)?.id));
-                let parts = self.db.range(&FILES, &parts).await?.into_iter();
-                parts.map(|(_, value)| Ok(Part::decode(value)?.extent.size)).sum()
-            }
-        }
+        Ok(count.bytes)
     }
 
     async fn mark(&mut self, value: &'static str, lasts: Duration) -> Result<()> {

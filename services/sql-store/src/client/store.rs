@@ -2,7 +2,7 @@
 
 use crate::client::route::Route;
 use crate::client::{Client, fragments, node_calls};
-use crate::layout::{BUCKET, HEAD, Unused, feed};
+use crate::layout::{BUCKET, HEAD, Unused, data_range, feed};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
 use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction};
@@ -125,6 +125,12 @@ impl Store {
     /// Makes [`shards`](Store::shards) answer from this list, for tests.
     pub fn place(&self, shards: Vec<Shard>) {
         self.client.fragments.place(shards);
+    }
+
+    /// The [sizes](Database::sizes) of ranges, without the rows that the applier has yet to write.
+    pub async fn sizes(&self, ranges: &[KeyRange]) -> Result<Vec<u64>> {
+        let stored = Vec::from_iter(ranges.iter().map(data_range));
+        Ok(self.db.sizes(&BUCKET, &stored).await?)
     }
 
     /// The database that it lies in.

@@ -1,0 +1,118 @@
+//! `GET /v1/usage`: the sizes of what the user may see.
+//!
+//! ```json
+//! {"meaning": "A size is …", "failures": [],
+//!  "items": [{"kind": "sql-table", "database": "shop", "name": "orders", "bytes": 81920}]}
+//! ```
+//!
+//! Services [measure their own things](kit::usage), and [`keys`] measures the databases and key
+//! buckets. If one fails, the others are still shown. The [`metrics`] have the largest items.
+
+mod keys;
+mod metrics;
+
+pub(crate) use metrics::{Gauges, refresh};
+
+use crate::Site;
+use crate::redis::json_response;
+use axum::extract::{Query, State};
+use axum::http::{StatusCode, request::Parts};
+use axum::response::{IntoResponse, Response};
+use futures_util::future::join_all;
+use kit::usage::{Item, MEANING, Measurement, Question};
+use kit::{Connection, Context};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Default)]
+struct Report {
+    /// By kind, and then the largest first.
+    items: Vec<Item>,
+    /// The kinds that could not be measured, and why.
+    failures: Vec<(&'static [&'static str], String)>,
+}
+
+pub(crate) async fn show(
+    State(site): State<Arc<Site>>,
+    Query(mut query): Query<BTreeMap<String, String>>,
+    head: Parts,
+) -> Result<Response, Response> {
+    let refuse = |status: StatusCode, text: String| (status, text + "\n").into_response();
+    let Some(context) = &site.context else {
+        return Err(refuse(StatusCode::NOT_FOUND, "this node has no services".into()));
+    };
+    let caller = context.login_request(&head.headers, &head.extensions).await;
+    let caller = caller.map_err(IntoResponse::into_response)?;
+    let connection = head.extensions.get::<Connection>().expect("`serve` adds it").clone();
+    let question =
+        Question { viewer: Some((caller, connection)), database: query.remove("database") };
+    let (asked, all) = (query.remove("kind"), kinds(context));
+    let wanted = asked.as_ref().map_or_else(|| all.clone(), |it| it.split(',').collect());
+    if let Some(odd) = wanted.iter().find(|kind| !all.contains(kind)) {
+        let text = format!("there is no kind {odd:?}; expected one of {}", all.join(", "));
+        return Err(refuse(StatusCode::BAD_REQUEST, text));
+    } else if let Some(odd) = query.keys().next() {
+        let text = format!("there is no parameter {odd:?}; expected kind or database");
+        return Err(refuse(StatusCode::BAD_REQUEST, text));
+    } else if context.is_cut_off() {
+        let text = "this node reaches no majority; ask another one";
+        return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, text.into()));
+    }
+    let Report { items, failures } = measure(&site, context, &question, &wanted).await;
+    let failures = failures.iter().map(|(kinds, why)| json!({"kinds": kinds, "reason": why}));
+    let mut answer = json!({"meaning": MEANING, "failures": Vec::from_iter(failures)});
+    answer["items"] = items.into_iter().map(describe).collect();
+    Ok(json_response(&answer))
+}
+
+/// All kinds, in the order of the alphabet.
+fn kinds(context: &Context) -> Vec<&'static str> {
+    let of_services = context.meters().into_iter().flat_map(|meter| meter.kinds);
+    let mut kinds = Vec::from_iter(of_services.chain(keys::KINDS).copied());
+    kinds.sort_unstable();
+    kinds
+}
+
+async fn measure(
+    site: &Arc<Site>,
+    context: &Context,
+    question: &Question,
+    wanted: &[&str],
+) -> Report {
+    let is_wanted = |kinds: &[&str]| kinds.iter().any(|kind| wanted.contains(kind));
+    let (mut kinds, mut measurements) = (Vec::new(), Vec::<Measurement>::new());
+    for meter in context.meters().into_iter().filter(|meter| is_wanted(meter.kinds)) {
+        kinds.push(meter.kinds);
+        measurements.push(meter.measure(question.clone()));
+    }
+    if is_wanted(keys::KINDS) {
+        kinds.push(keys::KINDS);
+        let db = context.database().clone();
+        measurements.push(Box::pin(keys::measure(Arc::clone(site), db, question.clone())));
+    }
+    let mut report = Report::default();
+    for (kinds, measured) in kinds.into_iter().zip(join_all(measurements).await) {
+        match measured {
+            Ok(items) => report.items.extend(items),
+            Err(why) => report.failures.push((kinds, why)),
+        }
+    }
+    report.items.retain(|item| wanted.contains(&item.kind));
+    report.items.sort_by(|one, other| rank(one).cmp(&rank(other)));
+    report
+}
+
+/// What is still being counted is large.
+fn rank(item: &Item) -> impl Ord {
+    (item.kind, Reverse(item.bytes.unwrap_or(u64::MAX)), &item.database, &item.name)
+}
+
+fn describe(Item { kind, database, name, bytes }: Item) -> Value {
+    let mut item = json!({"kind": kind, "name": name, "bytes": bytes});
+    if let Some(database) = database {
+        item["database"] = database.into();
+    }
+    item
+}
