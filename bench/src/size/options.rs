@@ -12,6 +12,7 @@ pub enum Scenario {
     Optimize,
     Drop,
     Cache,
+    Backups,
     Long,
     Cluster,
 }
@@ -24,6 +25,7 @@ impl Scenario {
         Self::Optimize,
         Self::Drop,
         Self::Cache,
+        Self::Backups,
         Self::Long,
         Self::Cluster,
     ];

@@ -24,6 +24,8 @@ pub struct Page {
     pub overwrites: Table,
     /// The same for the SQL table.
     pub rows: Table,
+    /// The costs of backups and archives.
+    pub backups: Table,
     /// The long run.
     pub long: Table,
     /// The cluster, with a column for each phase.
@@ -67,6 +69,7 @@ impl Page {
             ("Goals", self.goals_text()),
             ("Overwrites", self.overwrites.text()),
             ("A SQL table", self.rows.text()),
+            ("Backups and archives", self.backups.text()),
             ("The long run", self.long.text()),
             ("A cluster whose replicas move", self.cluster.text()),
         ];

@@ -50,6 +50,7 @@ mod traces;
 mod tree;
 mod tuning;
 mod upgrade;
+mod usage;
 mod users;
 mod version;
 
