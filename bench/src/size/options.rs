@@ -18,7 +18,7 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    const ALL: [Scenario; 8] = [
+    const ALL: [Scenario; 9] = [
         Self::Overwrites,
         Self::Rows,
         Self::Backup,

@@ -271,7 +271,7 @@ impl<'w> Inserter<'w> {
                     && !self.pending.iter().any(|row| row.generated_id);
                 let left =
                     self.row_count.map(|count| if first { count } else { count - self.records });
-                let locks_in = Some(&target.layout).filter(|_| is_alone && !ignores);
+                let locks_in = (is_alone && !ignores).then_some(&target.layout);
                 values[ids.column] = ids.take(left, locks_in, run).await?;
             } else if !(is_alone && ids.is_reused(&target.layout, &values, run)?) {
                 ids.note(&values, run);
