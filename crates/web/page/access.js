@@ -7,11 +7,12 @@ import { size } from "./format.js";
 import { view } from "./view.js";
 import { listing, note } from "./widgets.js";
 
-/** Each limit's rule, its flag in `underpin user quota`, and its label. */
+/** Each limit's rule, its flag in `underpin user quota`, its label, and the unit that the flag needs. */
 const LIMITS = [
   ["maxconnections", "--connections", "Connections"],
   ["maxrequests", "--requests", "Requests a second"],
   ["maxbytes", "--bytes", "Bytes a second"],
+  ["maxstatementms", "--statement-time", "Milliseconds a statement", "ms"],
 ];
 
 /** A user's name and the words of its own rules, from its line. Selectors, which are in parentheses, come last. */
@@ -64,15 +65,15 @@ export function quotas() {
   const list = view(async () => {
     const limit = (rules, name) => Number(rules.find((rule) => rule.startsWith(`${name}:`))?.split(":")[1]) || null;
     const users = (await api.redis(["ACL", "LIST"])).map(parsed).map(({ name, rules }) => ({ name, limits: LIMITS.map(([rule]) => limit(rules, rule)) }));
-    const row = ({ name, limits: [connections, requests, bytes] }) =>
-      [{ data: name }, connections?.toLocaleString("en"), requests?.toLocaleString("en"), bytes && size(bytes)];
-    return listing(["user", "connections", "requests a second", "bytes a second"], users.filter((it) => it.limits.some(Boolean)),
+    const row = ({ name, limits: [connections, requests, bytes, ms] }) =>
+      [{ data: name }, connections?.toLocaleString("en"), requests?.toLocaleString("en"), bytes && size(bytes), ms?.toLocaleString("en")];
+    return listing(["user", "connections", "requests a second", "bytes a second", "milliseconds a statement"], users.filter((it) => it.limits.some(Boolean)),
       { noun: "quota", text: (it) => it.name, row });
   });
   const save = () => {
-    const given = LIMITS.map(([rule, flag], at) => ({ rule, flag, value: fields[at].value })).filter((it) => it.value !== "");
+    const given = LIMITS.map(([rule, flag, , unit = ""], at) => ({ rule, flag, unit, value: fields[at].value })).filter((it) => it.value !== "");
     return {
-      cli: `underpin user quota ${given.map((it) => `${it.flag} ${quoted(it.value)} `).join("")}-- ${quoted(user.value)}`,
+      cli: `underpin user quota ${given.map((it) => `${it.flag} ${quoted(it.value + it.unit)} `).join("")}-- ${quoted(user.value)}`,
       run: () => change(user.value, given.map((it) => `${it.rule}:${it.value}`)),
     };
   };
