@@ -327,3 +327,24 @@ def test_rules_limit_the_time_of_every_statement() -> None:
     underpin("user", "quota", "analyst", "--statement-time", "0")
     assert rows(analyst, "SELECT SLEEP(0.5), COUNT(*) FROM t") == [(0, 100)]
     assert rows(analyst, "SHOW TABLES") == [("t",)]
+
+
+def test_a_change_of_a_table_that_runs_out_of_time_is_taken_back() -> None:
+    admin.execute_command("ACL SETUSER hurried on >sesame %S~sql:*")
+    hurried = mysql("hurried", "sesame")
+    for statement in (
+        "CREATE DATABASE hurry",
+        "USE hurry",
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT)",
+        "INSERT INTO t VALUES " + ",".join(f"({it}, 0)" for it in range(10_000)),
+    ):
+        rows(hurried, statement)
+    costly = "CRC32(SHA2(REPEAT('x', 1000000 + id), 512))"
+    for change in (f"ADD INDEX added (({costly}))", f"ADD added BIGINT AS ({costly}) STORED"):
+        underpin("user", "quota", "hurried", "--statement-time", "1s")
+        with pytest.raises(pymysql.OperationalError, match="3024"):
+            rows(hurried, f"ALTER TABLE t {change}")
+        underpin("user", "quota", "hurried", "--statement-time", "0")
+        rows(hurried, "SET lock_wait_timeout = 20")
+        rows(hurried, "ALTER TABLE t ADD added INT, ADD INDEX added (a)")
+        rows(hurried, "ALTER TABLE t DROP INDEX added, DROP added")

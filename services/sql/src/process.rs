@@ -205,6 +205,11 @@ impl Process {
         }
     }
 
+    /// Lifts the time limit until the result is dropped, for work that must not be left half done.
+    pub fn suspend_limit(self: &Arc<Process>) -> SuspendedLimit {
+        SuspendedLimit { process: self.clone(), deadline: locked(&self.activity).deadline.take() }
+    }
+
     pub fn is_killed(&self) -> bool {
         *self.interruption.borrow() == Interruption::Connection
     }
@@ -255,6 +260,18 @@ impl Process {
 
     async fn reaches(&self, level: Interruption) {
         let _ = self.interruption.subscribe().wait_for(|interruption| *interruption >= level).await;
+    }
+}
+
+/// A time limit that holds again when this is dropped, since a procedure may go on.
+pub struct SuspendedLimit {
+    process: Arc<Process>,
+    deadline: Option<Instant>,
+}
+
+impl Drop for SuspendedLimit {
+    fn drop(&mut self) {
+        locked(&self.process.activity).deadline = self.deadline;
     }
 }
 

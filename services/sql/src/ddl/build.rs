@@ -105,6 +105,7 @@ async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
 async fn run(op: &mut Operation<'_>, stored: &StoredTable) -> Result<()> {
     let filled = fill(op, &stored.table).await;
     op.session.process.forget_interruption();
+    let _limit = op.session.process.suspend_limit();
     loop {
         op.restart().await;
         match finish(op, stored, filled.is_ok()).await {

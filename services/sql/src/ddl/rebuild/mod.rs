@@ -244,6 +244,7 @@ async fn copy_counters(op: &mut Operation<'_>, old: &Table, new: &Arc<Table>) ->
 /// Takes the rebuild back and returns `error`, unless it turns out to have succeeded.
 async fn give_up(op: &mut Operation<'_>, old: &Table, id: TableId, error: Error) -> Result<u64> {
     op.session.process.forget_interruption();
+    let _limit = op.session.process.suspend_limit();
     // The client may be told of a failure only when no other node can finish the work.
     while let Err(error) = mark_failed(op, old, id).await {
         if !is_transient(&error) {
