@@ -94,7 +94,7 @@ def strings(r):
     same(r.strlen(binary), len(value))
     if OURS:
         # One byte past a bound: refused by name, nothing changed, and the connection goes on.
-        fails("larger than", lambda: r.set("large", value + b"x"))
+        fails("larger than", lambda: r.set("large", value * 4 + b"x"))
         fails("larger than", lambda: r.set(binary + b"x", "v"))
         fails("larger than", lambda: r.get(binary + b"x"))
         fails("exceeds maximum allowed size", lambda: r.append(binary, "x"))

@@ -23,6 +23,7 @@ pub async fn put(call: &Call, request: PutRequest) -> Result<PutResponse> {
             .word(limits::natural("expected_version", version)?.to_string())
             .word("SET"),
     };
+    limits::value(&request.value)?;
     command = command.word(request.value);
     if let ttl_ms @ 1.. = limits::ttl_ms(request.ttl_ms)? {
         command = command.word("PX").word(ttl_ms.to_string());
