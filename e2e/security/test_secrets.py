@@ -1,5 +1,6 @@
 """Secrets are sealed in data directories, backups and archives, and backups can be encrypted."""
 
+import contextlib
 import secrets
 
 import botocore.exceptions
@@ -10,9 +11,17 @@ GIVEN = [b"secret-of-app", b"password-of-clerk", b"password-at-the-source"]
 DATA = b"a-value-of-the-application"
 
 
+def contents(path):
+    """A running node may rename a file after it was listed. The listing then begins again."""
+    while True:
+        files = [path] if path.is_file() else [it for it in path.rglob("*") if it.is_file()]
+        with contextlib.suppress(FileNotFoundError):
+            return [file.read_bytes() for file in files]
+
+
 def found_in(path, needles):
-    files = [path] if path.is_file() else [it for it in path.rglob("*") if it.is_file()]
-    return [it for it in needles if any(it in file.read_bytes() for file in files)]
+    files = contents(path)
+    return [it for it in needles if any(it in file for file in files)]
 
 
 def give_secrets(cluster, source_port=1):
