@@ -224,6 +224,23 @@ def test_safe_when_a_change_is_impossible(tmp_path: Path) -> None:
     assert underpin("apply", "--print").stdout == before
 
 
+def test_safe_rules_leave_an_account_closed(tmp_path: Path) -> None:
+    admin.execute_command("ACL SETUSER manager on >sesame +@all ~*")
+    manager = mysql("manager", "sesame")
+    rows(manager, "CREATE USER closed@'10.1.%' IDENTIFIED BY 'old' REQUIRE SSL ACCOUNT LOCK")
+    before = rows(manager, "SHOW CREATE USER closed@'10.1.%'")
+    named = written(tmp_path, "users.closed.rules = ['%S~sql:select:shop.*']")
+    underpin("apply", named)
+    underpin("apply", "--check", named)
+    assert rows(manager, "SHOW CREATE USER closed@'10.1.%'") == before
+    assert len(rows(manager, "SHOW GRANTS FOR closed@'10.1.%'")) == 2
+    pruning = written(tmp_path, "users.closed = {}\nusers.manager.rules = ['+@all', '~*']")
+    underpin("apply", "--prune", pruning)
+    assert rows(manager, "SHOW CREATE USER closed@'10.1.%'") == before
+    assert len(rows(manager, "SHOW GRANTS FOR closed@'10.1.%'")) == 1
+    admin.execute_command("ACL DELUSER closed manager")
+
+
 def test_safe_pruning_keeps_data_and_what_protects_it(tmp_path: Path) -> None:
     full = """
         topics.kept = { retention.ms = -1, cleanup.policy = "compact", max.message.bytes = 9000 }
@@ -329,7 +346,7 @@ def test_rules_limit_the_time_of_every_statement() -> None:
     assert rows(analyst, "SHOW TABLES") == [("t",)]
 
 
-def test_a_change_of_a_table_that_runs_out_of_time_is_taken_back() -> None:
+def test_rules_take_back_a_change_of_a_table_that_runs_out_of_time() -> None:
     admin.execute_command("ACL SETUSER hurried on >sesame %S~sql:*")
     hurried = mysql("hurried", "sesame")
     for statement in (

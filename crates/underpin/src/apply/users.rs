@@ -3,11 +3,13 @@
 use super::Redis;
 use crate::report::Failed;
 use crate::users::quota::milliseconds;
+use base::Bytes;
 use host::users::{rules, seal};
 use kit::apply::{self, Change, Items, KeyKind, Section, Sections, Settings, expected};
 use kit::cli::{Remote, escape};
 use serde_json::{Map, Value};
 use state::users::{DEFAULT, User, decode, words};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub const NAME: &str = "users";
 /// Each quota's key and rule.
@@ -22,6 +24,12 @@ const WITHOUT_RULES: [&str; 6] =
 
 #[derive(Debug)]
 pub struct Users<'a>(pub &'a Redis);
+
+impl Users<'_> {
+    fn all(&self) -> Result<BTreeMap<Bytes, User>, Failed> {
+        Ok(decode(self.0.call(&["UNDERPIN.USERS"])?.bytes().unwrap_or_default()))
+    }
+}
 
 impl Section for Users<'_> {
     fn name(&self) -> &'static str {
@@ -64,7 +72,7 @@ impl Section for Users<'_> {
     }
 
     fn read(&self, remote: &dyn Remote, wanted: Option<&Items>) -> Result<Items, Failed> {
-        let mut users = decode(self.0.call(&["UNDERPIN.USERS"])?.bytes().unwrap_or_default());
+        let mut users = self.all()?;
         users.entry(DEFAULT.into()).or_insert_with(User::anybody);
         let item = |user: User| {
             let name = String::from_utf8_lossy(&user.name).into_owned();
@@ -108,7 +116,9 @@ impl Section for Users<'_> {
             words.extend(pairs(keys).map(|(id, secret)| format!("accesskey:{id}:{secret}")));
         }
         if let Some(rules) = change.changed("rules") {
-            words.extend(WITHOUT_RULES.into_iter().chain(texts(rules)).map(str::to_owned));
+            let old = self.all()?.get(change.name.as_bytes()).map(rules_of).unwrap_or_default();
+            let all = texts(rules).chain(texts(&old).filter(|rule| is_kept(rule, rules)));
+            words.extend(WITHOUT_RULES.into_iter().chain(all).map(str::to_owned));
         }
         for (key, rule) in QUOTAS {
             let number = |value: &Value| match value.as_str() {
@@ -133,6 +143,7 @@ fn describe(
     user: &User,
     wanted: Option<&Settings>,
 ) -> Result<Settings, Failed> {
+    let is_compared = wanted.is_some();
     let wanted = |key: &str| wanted.and_then(|it| it.get(key)).unwrap_or(&Value::Null);
     // A password without verifiers does not work in MySQL and Kafka until it is set again.
     let has = |password: &str| {
@@ -159,13 +170,16 @@ fn describe(
     let quotas = user.quota.rules().filter_map(|(rule, number)| {
         QUOTAS.iter().find(|it| it.1 == rule).map(|(key, _)| (*key, quota(key, number)))
     });
+    let rules = rules_of(user);
+    let rules = texts(&rules).filter(|rule| !(is_compared && is_kept(rule, wanted("rules"))));
+    let rules = Vec::from_iter(rules);
     let own = [
         ("disabled", (!user.on).then_some(true).into()),
         // Setting a password ends this.
         ("nopass", (user.open && wanted("password").is_null()).then_some(true).into()),
         ("password", password),
         ("access_keys", (!keys.is_empty()).then_some(keys).into()),
-        ("rules", rules_of(user)),
+        ("rules", (!rules.is_empty()).then_some(rules).into()),
     ];
     Ok(apply::settings(own.into_iter().chain(quotas)))
 }
@@ -185,7 +199,7 @@ fn quota(key: &str, number: u64) -> Value {
 /// One password or several, as a list.
 fn passwords(value: &Value) -> Result<Value, String> {
     let list = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-    let all: Option<std::collections::BTreeSet<&str>> = list.iter().map(Value::as_str).collect();
+    let all: Option<BTreeSet<&str>> = list.iter().map(Value::as_str).collect();
     let all = all.ok_or("expected { env = \"NAME\" }, { file = \"PATH\" } or a list of these")?;
     Ok((!all.is_empty()).then(|| Value::from_iter(all)).into())
 }
@@ -238,6 +252,23 @@ fn rules_of(user: &User) -> Value {
         words(&line).into_iter().skip("user - off".split(' ').count()).map(String::from_utf8_lossy);
     let rules = Vec::from_iter(all.filter(|word| word != "resetchannels" && word != "-@all"));
     (!rules.is_empty()).then_some(rules).into()
+}
+
+/// Whether a rule stays although the `wanted` ones lack it. Removing an account's lock or host would
+/// open it, so only another rule of the same kind replaces such an attribute.
+fn is_kept(rule: &str, wanted: &Value) -> bool {
+    attribute(rule).is_some_and(|kind| texts(wanted).all(|it| attribute(it) != Some(kind)))
+}
+
+/// The kind of a rule that describes a MySQL account and allows nothing.
+fn attribute(rule: &str) -> Option<&str> {
+    let rest = rule.strip_prefix("%S~mysql:")?;
+    match rest.split_once(':')?.0 {
+        "host" | "ignoredhost" => Some("host"),
+        "account" => Some(rest),
+        kind @ ("name" | "require" | "password" | "copiedfrom") => Some(kind),
+        _ => None,
+    }
 }
 
 fn texts(list: &Value) -> impl Iterator<Item = &str> {
