@@ -5,6 +5,8 @@ use super::*;
 use api::leaderless::Ask;
 use base::KeyRange;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
+use storage::disk::SimDisk;
+use storage::tables::{ModelTables, TablesOptions};
 
 /// A key of [`fill`], its value, and what each row takes besides.
 const ROW_BYTES: u64 = 7 + 100 + 35;
@@ -31,6 +33,11 @@ fn flush(cluster: &mut Cluster) {
 #[test]
 fn small_ranges_have_exact_sizes_and_large_ones_close_estimates_across_shards() {
     let cluster = &mut Cluster::new(3, &Options::default());
+    // The model's usual files are too small to hold a sample of their garbage.
+    for host in cluster.hosts.values_mut() {
+        let options = TablesOptions { reserve_bytes: 0, ..TablesOptions::default() };
+        host.tables = ModelTables::on(SimDisk::new(), options);
+    }
     let bucket = make_ordered(cluster, "tables", 1 << 30);
     fill(cluster, bucket, "a", 10);
     fill(cluster, bucket, "b", 12_000);
