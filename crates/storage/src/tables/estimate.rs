@@ -97,7 +97,7 @@ mod tests {
         for compresses in [false, true] {
             let scratch = Scratch::new();
             let options = TablesOptions { compresses, ..TablesOptions::default() };
-            check(&LsmTables::open(&scratch.0, options).unwrap());
+            check(&LsmTables::create(&scratch.0, options).unwrap());
         }
     }
 }

@@ -64,7 +64,7 @@ impl Filled {
     /// With files of `file_bytes`.
     fn empty(small: &Path, file_bytes: u64, reserve_bytes: u64, seed: u64) -> Filled {
         let scratch = Scratch(small.join("tables-of-a-test"));
-        let (file_bytes_max, cache_bytes) = (16 * file_bytes, 1 << 16);
+        let (file_bytes_max, cache_bytes) = (32 * file_bytes, 1 << 16);
         let options = TablesOptions {
             file_bytes_max,
             cache_bytes,
