@@ -38,6 +38,7 @@ class Minio:
         self.url = f"http://127.0.0.1:{self.block}"
         self.env = {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": PASSWORD}
         self.env |= {"AWS_ENDPOINT_URL": self.url, "AWS_REGION": "us-east-1"}
+        self.env |= {"AWS_EC2_METADATA_DISABLED": "true"}
 
     def start(self):
         env = {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "HOME": str(self.folder)}
@@ -200,3 +201,25 @@ def test_every_point_is_a_cut_whatever_fails(tmp_path, minio):
             assert f"using point {point['point']} " in restored.run(*restore, env=minio.env)
             workload.check(restored, seconds(point["began"]), seconds(point["time"]), point)
         shutil.rmtree(restored.folder)
+
+
+def test_a_bucket_with_object_lock_takes_an_archive_and_its_seal(minio, tmp_path):
+    login = {"aws_access_key_id": USER, "aws_secret_access_key": PASSWORD}
+    s3 = boto3.client("s3", endpoint_url=minio.url, region_name="us-east-1", **login)
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    rule = {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}
+    lock = {"ObjectLockEnabled": "Enabled", "Rule": rule}
+    s3.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=lock)
+    archive = "s3://locked/a b/ü"
+    with Cluster(tmp_path) as primary, Cluster(tmp_path) as standby:
+        for value in range(3):
+            primary.redis().set("key", value)
+            once = ["--once", "--every=100ms", "--keep=1ms", "--new-base"]
+            primary.run("archive", "run", archive, *once, env=minio.env)
+        assert [point["point"] for point in points(archive, env=minio.env)] == [3]
+        words = ["standby", "follow", archive, *standby.flags]
+        with Background(tmp_path / "follower.log", *words, env=minio.env) as following:
+            following.wait_for("is applied")
+            standby.run("standby", "promote", archive, "--primary-is-lost", env=minio.env)
+        assert standby.redis().get("key") == b"2"
+        assert "was sealed" in primary.run("archive", "run", archive, env=minio.env, code=5)

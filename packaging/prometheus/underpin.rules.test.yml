@@ -52,6 +52,20 @@ tests:
             exp_annotations:
               summary: "The newest point of the archive a is more than five minutes old"
               description: "The archiver is down, cannot write, or is copying large shards. Its log says which."
+  - name: a standby's follower has died
+    interval: 1m
+    input_series:
+      - { series: 'underpin_cluster_closed{node="n1",state="standby"}', values: 1x90 }
+      - { series: 'underpin_standby_lag_seconds{node="n1",location="a"}', values: 5x70 60+60x19 }
+    alert_rule_test:
+      - { eval_time: 65m, alertname: UnderpinStandbyBehind, exp_alerts: [] }
+      - eval_time: 85m
+        alertname: UnderpinStandbyBehind
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "The standby is behind, or has no whole point"
+              description: "Check the archiver and `underpin standby follow`. `underpin status` shows the lag."
   - name: one certificate has a week left, and another a year
     interval: 1m
     input_series:

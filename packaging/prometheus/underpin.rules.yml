@@ -126,6 +126,23 @@ groups:
         annotations:
           summary: "The archive {{ $labels.location }} is broken"
           description: "`underpin status` shows the reason."
+      - alert: UnderpinStandbyBehind
+        expr: >
+          max(underpin_standby_lag_seconds) > 300 or
+          (max(underpin_cluster_closed{state="standby"} and underpin_cluster_closed offset 1h)
+          unless max(last_over_time(underpin_standby_lag_seconds[1h])))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby is behind, or has no whole point"
+          description: "Check the archiver and `underpin standby follow`. `underpin status` shows the lag."
+      - alert: UnderpinFenced
+        expr: max(underpin_cluster_closed{state="fenced"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A standby has taken this cluster's place, so it serves no clients"
+          description: "Send the clients to the new primary, or run `underpin standby unfence`."
       - alert: UnderpinConnectionsRefused
         expr: >
           increase(underpin_client_connections_refused_total[5m]) > 0

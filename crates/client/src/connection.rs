@@ -77,6 +77,9 @@ impl Connection {
         if let (Some(user), None) = (&options.user, options.login()) {
             connection.confirm_user(user, deadline)?;
         }
+        if let Some(name) = &options.name {
+            connection.ask(&Command::read(["CLIENT", "SETNAME", name]), deadline)?;
+        }
         let number = (bucket != 0).then(|| bucket.to_string());
         if let Some(bucket) = options.made.as_ref().or(number.as_ref()) {
             let select = match bucket.starts_with('_') {

@@ -27,6 +27,8 @@ pub struct Options {
     /// A bucket that was made (`underpin bucket create`), by its name or number, in place of `bucket`. Default:
     /// none.
     pub made: Option<String>,
+    /// The name of a blocking client's connections, if the user may set one. Default: none.
+    pub name: Option<String>,
     /// What reads must see. Default: strong, everything that was acknowledged.
     pub level: Level,
     /// How long a call may take, retries included. Default: 5 seconds, several elections long.
@@ -52,6 +54,7 @@ impl Options {
             certificate: None,
             bucket: 0,
             made: None,
+            name: None,
             level: Level::Strong,
             timeout: Duration::from_secs(5),
             connect_timeout: Duration::from_secs(1),

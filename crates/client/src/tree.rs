@@ -264,6 +264,11 @@ impl TreeClient {
         self.ask(op::NUMBER, write, |_| Ok(()))
     }
 
+    /// Makes all later zxids greater than this one. Only a standby that is being promoted allows it.
+    pub fn raise_zxid(&mut self, least: i64) -> Result<(), TreeError> {
+        self.ask(op::RAISE_ZXID, |frame| frame.long(least), |_| Ok(()))
+    }
+
     /// Deletes a node if it has this version; −1 for any.
     pub fn delete(&mut self, path: &str, version: i32) -> Result<(), TreeError> {
         let write = |frame: &mut Writer| {

@@ -8,6 +8,7 @@ use base::{Bytes, ConnId};
 use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use wire::visitor::AnonymousAccess;
 
 /// How long a client waits for the book before it is looked at again.
@@ -42,6 +43,15 @@ pub struct Policy {
     pub throttle: Option<Arc<Throttle>>,
     /// Whether every client needs a password or a certificate. Default: no.
     pub required: bool,
+    /// Set while the cluster serves no clients, because it is a standby or was replaced by one.
+    pub closed: Arc<AtomicBool>,
+}
+
+impl Policy {
+    #[inline]
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::SeqCst)
+    }
 }
 
 /// The users as they were when the book was last looked at.

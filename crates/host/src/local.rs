@@ -16,6 +16,7 @@ use gateway::resp::{self, Resp};
 use gateway::zookeeper::{self, ZooKeeper};
 use kit::cli::report::{Exit, Failed};
 use kit::secrets::{Keys, Secrets};
+use kit::standby::State;
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
@@ -195,6 +196,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         audit_skips_key_writes: setup.audit.as_ref().is_some_and(|it| !it.key_writes),
         throttle: Some(users::throttle()),
         required: setup.login_required,
+        closed: Arc::new((services::standby::last_state(&directory) != State::Open).into()),
     };
     let salt_key = users::salt_key(&setup.secret);
     let secrets = Secrets::new(keys);

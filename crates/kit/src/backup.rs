@@ -47,6 +47,8 @@ pub struct Backup {
     pub size_label: Option<&'static str>,
     /// Makes what stores the blocks of one restore.
     pub restorer: fn() -> Box<dyn Restorer>,
+    /// What keeps a standby's copy equal to an archive's series.
+    pub follower: &'static dyn Follower,
 }
 
 /// Prepares a service's part of one backup.
@@ -117,6 +119,37 @@ pub trait Restorer {
     fn conflicts(&self) -> Vec<Failed> {
         Vec::new()
     }
+}
+
+/// Writes to a [standby](crate::standby). Its buckets get the archive's rows as they are, so nothing is
+/// compared or counted. Each call may be repeated.
+pub trait Follower: std::fmt::Debug + Sync {
+    /// Takes changed rows of an [index](Rows::Index), before any block of their point. A deleted
+    /// row has no value, and may come back within the same point.
+    fn index(
+        &self,
+        _session: &dyn Session,
+        _rows: &[(Bytes, Option<Bytes>)],
+    ) -> Result<(), Failed> {
+        Ok(())
+    }
+
+    /// Stores a block, unless the standby has it. Provisional blocks come only at a promotion.
+    fn store(&self, session: &dyn Session, block: Bytes) -> Result<(), Failed>;
+
+    /// The position before which a series with this note has nothing that could be replaced.
+    fn start(&self, note: &[u8]) -> u64;
+
+    /// Takes the changed note of a series that has no new block.
+    fn note(&self, _session: &dyn Session, _series: &[u8], _note: &[u8]) -> Result<(), Failed> {
+        Ok(())
+    }
+
+    /// Names the series that can only be removed together with this one.
+    fn unit<'a>(&self, series: &'a [u8]) -> &'a [u8];
+
+    /// Removes these units, or with `None` all that the standby has.
+    fn remove(&self, session: &dyn Session, units: Option<&[Bytes]>) -> Result<(), Failed>;
 }
 
 /// Where a service writes its blocks.

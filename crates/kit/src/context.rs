@@ -7,6 +7,7 @@ use crate::metrics::Registry;
 use crate::role::Role;
 use crate::secrets::Secrets;
 use crate::service::{Action, Service};
+use crate::standby::Gate;
 use crate::usage::{Item, Meter, Question};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
@@ -32,6 +33,10 @@ pub trait Host: Send + Sync + 'static {
     fn services(&self) -> &'static [Service];
     /// The typed handle.
     fn database(&self) -> &Database;
+    /// The same, but it also works while the cluster is [closed](crate::standby).
+    fn maintenance_database(&self) -> &Database {
+        self.database()
+    }
     /// What carries calls to other nodes.
     fn transport(&self) -> Arc<dyn Transport>;
     /// The parent of the services' directories. It may not exist yet.
@@ -111,6 +116,7 @@ pub struct Context {
     settings: Arc<Settings>,
     /// See [`Context::on_behalf_of`].
     behalf: Option<Bytes>,
+    is_for_maintenance: bool,
 }
 
 impl Context {
@@ -122,12 +128,35 @@ impl Context {
             authority: service.name,
             settings: Arc::new(settings),
             behalf: None,
+            is_for_maintenance: false,
         }
     }
 
-    /// The context of a part of the node that is no service.
+    /// The context of a part of the node that is no service. It is one for maintenance.
     pub fn of_node(host: Arc<dyn Host>, name: &'static str) -> Context {
-        Context { host, service: name, authority: name, settings: Arc::default(), behalf: None }
+        let service = Service { name, ..Service::EMPTY };
+        Context::new(host, &service, Settings::default()).for_maintenance()
+    }
+
+    /// The same context, whose database also works while the cluster is [closed](crate::standby).
+    #[must_use]
+    pub fn for_maintenance(&self) -> Context {
+        Context { is_for_maintenance: true, ..self.clone() }
+    }
+
+    /// Whether the cluster serves clients.
+    pub fn gate(&self) -> &Gate {
+        self.host.hooks().gate()
+    }
+
+    /// Runs `hook` on one node when a standby is promoted, before clients are admitted. It must raise
+    /// each counter whose numbers clients see, by the margin that it gets. It may run several times.
+    pub fn at_promotion<F>(&self, hook: impl Fn(u64) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        let hook = Arc::new(move |margin| Box::pin(hook(margin)) as Later<_>);
+        self.host.hooks().add_promotion(self.service, hook);
     }
 
     /// The node's number.
@@ -137,7 +166,10 @@ impl Context {
 
     /// The cluster as a database, with time, tasks and randomness.
     pub fn database(&self) -> &Database {
-        self.host.database()
+        match self.is_for_maintenance {
+            true => self.host.maintenance_database(),
+            false => self.host.database(),
+        }
     }
 
     /// All nodes of the cluster, ordered by number. It is cheap enough to call for each request.
@@ -207,7 +239,12 @@ impl Context {
     where
         F: Future<Output = Probed> + Send + 'static,
     {
-        self.host.hooks().add_probe(self.service, Arc::new(move || Box::pin(probe())));
+        let gate = self.gate().clone();
+        let probe = move || match gate.is_closed() {
+            true => Box::pin(std::future::ready(Probed::Unused)) as Later<_>,
+            false => Box::pin(probe()),
+        };
+        self.host.hooks().add_probe(self.service, Arc::new(probe));
     }
 
     /// Registers the probe of a service that works whenever its system bucket does.

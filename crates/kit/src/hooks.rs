@@ -1,6 +1,7 @@
 //! What the services of a node have registered: probes, objections, roles, meters and work before a stop.
 
 use crate::role::Role;
+use crate::standby::Gate;
 use crate::usage::Meter;
 use futures_util::future::join_all;
 use handle::Later;
@@ -16,6 +17,7 @@ const STOP_STEP_MAX: Duration = Duration::from_secs(1);
 
 type Hook<T> = Arc<dyn Fn() -> Later<T> + Send + Sync>;
 type StopCheck = Arc<dyn Fn(u64) -> Later<Option<String>> + Send + Sync>;
+type Promotion = Arc<dyn Fn(u64) -> Later<Result<(), String>> + Send + Sync>;
 
 /// Finds out whether a service works on this node now.
 pub type Probe = Arc<dyn Fn() -> Later<Probed> + Send + Sync>;
@@ -45,6 +47,7 @@ pub struct Objection {
 pub struct Hooks {
     lists: Mutex<Lists>,
     is_stopping: AtomicBool,
+    gate: Gate,
 }
 
 #[derive(Default)]
@@ -55,6 +58,7 @@ struct Lists {
     probes: Vec<(&'static str, Probe)>,
     roles: Vec<(&'static str, Role)>,
     meters: Vec<Meter>,
+    promotions: Vec<(&'static str, Promotion)>,
 }
 
 impl Probed {
@@ -85,6 +89,24 @@ impl Hooks {
     pub fn clear(&self) {
         let lists = std::mem::take(&mut *self.lists());
         drop(lists);
+    }
+
+    /// Whether the cluster serves clients.
+    pub fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    /// Runs the services' parts of a promotion. The error names the first that has failed.
+    pub async fn promote(&self, margin: u64) -> Result<(), String> {
+        let promotions = self.lists().promotions.clone();
+        for (service, hook) in promotions {
+            hook(margin).await.map_err(|why| format!("{service}: {why}"))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn add_promotion(&self, service: &'static str, hook: Promotion) {
+        self.lists().promotions.push((service, hook));
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

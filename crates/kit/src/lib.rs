@@ -54,6 +54,7 @@ pub mod role;
 mod scram;
 pub mod secrets;
 mod service;
+pub mod standby;
 pub mod testing;
 pub mod usage;
 mod users;

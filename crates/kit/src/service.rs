@@ -83,6 +83,8 @@ pub struct Started {
     /// Its routes on the HTTP port, without a fallback. The node refuses requests that a browser
     /// makes for another site.
     pub http: Router,
+    /// Further ones, which are also served while the cluster is [closed](crate::standby).
+    pub maintenance: Router,
     /// Its routes on the [`GRPC`] listener, without a fallback.
     pub grpc: Router,
     /// For each of its other listeners, by name: what serves one connection.
@@ -122,6 +124,8 @@ pub struct Listener {
     pub default_port: u16,
     /// What a client is sent if the listener is full, before its connection is closed.
     pub refusal: &'static [u8],
+    /// The same while the cluster is [closed](crate::standby).
+    pub when_closed: &'static [u8],
     /// Whether the handler gets a few clients [beyond the limit](resources::Client::is_over_limit),
     /// to serve administrators and to refuse the others itself.
     pub serves_over_limit: bool,
@@ -134,6 +138,7 @@ pub const GRPC: Listener = Listener {
     default_port: 8081,
     // After a GOAWAY frame, gRPC's clients would connect again without a pause.
     refusal: b"",
+    when_closed: b"",
     serves_over_limit: true,
 };
 

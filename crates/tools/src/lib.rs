@@ -3,7 +3,7 @@
 //! | module | commands |
 //! | --- | --- |
 //! | [`backup`] | `underpin backup` and `restore`: a whole cluster in one file |
-//! | [`archive`] | `underpin archive`: a continuous copy, from which any point can be restored |
+//! | [`archive`] | `underpin archive`: a continuous copy, from which any point can be restored; `underpin standby` |
 //! | [`redis`] | `underpin import` and `export`: from a Redis or its files, and back |
 //! | [`kv`] | `underpin kv import` and `export`: keys in JSON, CSV or base64 |
 //! | [`tree`] | `underpin tree import` and `export`: from a ZooKeeper, and back |

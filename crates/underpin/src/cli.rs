@@ -55,6 +55,8 @@ enum Noun {
     Resume(backup::Resume),
     #[command(subcommand)]
     Archive(ArchiveVerb),
+    #[command(subcommand)]
+    Standby(archive::standby::Verb),
     Import(redis::Import),
     Export(redis::Export),
     #[command(subcommand)]
@@ -182,6 +184,7 @@ fn run(noun: Noun) -> Done {
             ArchiveVerb::Forget(args) => archive::forget(&args),
             ArchiveVerb::Verify(args) => archive::verify(&args, &all_backup_hooks()),
         },
+        Noun::Standby(verb) => archive::standby::run(&verb, &all_backup_hooks()),
         Noun::Import(args) => import::run(&args),
         Noun::Export(args) => redis::export(&args),
         Noun::Node(verb) => node_command::run(&verb),

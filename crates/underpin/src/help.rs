@@ -16,7 +16,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("See how it is doing", &["status", "health", "usage", "top", "trace", "bench"]),
     (
         "Back up, restore and migrate",
-        &["backup", "restore", "resume", "archive", "import", "export"],
+        &["backup", "restore", "resume", "archive", "standby", "import", "export"],
     ),
     ("Grow, upgrade and repair", &["node", "replicas", "shard", "upgrade", "recover"]),
     ("Control access", &["user", "cert", "secrets"]),

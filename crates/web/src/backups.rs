@@ -9,12 +9,13 @@
 
 use crate::password::{admit, permit};
 use crate::redis::{json_response, words};
-use crate::upkeep::{ARCHIVES, read_archives};
+use crate::upkeep::read_archives;
 use crate::{Client, Site};
 use axum::extract::{Extension, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kit::handle::db::{Database, Error};
+use kit::standby::BUCKET as ARCHIVES;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -34,6 +34,7 @@
 mod arrival;
 mod backups;
 mod buckets;
+mod closed;
 mod commands;
 mod events;
 mod exchange;
@@ -63,6 +64,7 @@ mod upkeep;
 mod usage;
 mod watch;
 
+pub use closed::unless_closed;
 pub use password::LoginQueues;
 pub use permissions::Permissions;
 pub use problems::{Check, Problem, problem};
@@ -119,6 +121,8 @@ pub struct Services {
     pub all: &'static [kit::Service],
     /// Their routes.
     pub routes: Router,
+    /// Those that are also served while the cluster is closed.
+    pub maintenance: Router,
     /// Their metrics.
     pub metrics: kit::metrics::Registry,
     /// Calls to the other nodes. Without them, the overview covers only this node.
@@ -180,6 +184,10 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let reporter = overview::Reporter::new(node.clone(), services.metrics.clone(), options.ports);
     overview::start(&reporter, services.peers.as_ref());
     let db = services.context.as_ref().map(|context| context.database().clone());
+    let gate = services.context.as_ref().map(|it| it.gate().clone()).unwrap_or_default();
+    let data = tree::routes().merge(ids::routes()).merge(k2v::routes()).merge(watch::routes());
+    let data = data.route("/v1/usage", get(usage::show));
+    let of_services = unless_closed(services.routes, gate.clone()).merge(services.maintenance);
     let site = Arc::new(Site {
         upkeep: upkeep::Upkeep::start((node.node(), db), options.certificates, &services.metrics),
         usage: usage::Gauges::new(&services.metrics),
@@ -211,7 +219,6 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         .route("/v1/permissions", post(permissions::show))
         .route("/v1/status", get(status::status))
         .route("/v1/backups", get(backups::ages))
-        .route("/v1/usage", get(usage::show))
         .route("/v1/overview", get(overview::overview))
         .route("/v1/nodes/{node}/safe-to-stop", get(stopping::safe_to_stop))
         .route("/livez", get(health::live))
@@ -224,13 +231,11 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         .merge(page::routes())
         .merge(redis::routes())
         .merge(buckets::routes())
-        .merge(tree::routes())
-        .merge(ids::routes())
-        .merge(k2v::routes())
         .merge(commands::routes())
-        .merge(watch::routes())
+        .merge(unless_closed(data, gate))
+        .route("/v1/tree/session", post(tree::session))
         .with_state(Arc::clone(&site))
-        .merge(services.routes.layer(from_fn(password::refuse_other_sites)))
+        .merge(of_services.layer(from_fn(password::refuse_other_sites)))
         .fallback(page::nothing)
         .layer(from_fn_with_state(site, guard))
 }

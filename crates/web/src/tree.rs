@@ -46,7 +46,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 const CHILDREN: (usize, usize) = (100, 1_000);
 
 pub(crate) fn routes() -> Router<Arc<Site>> {
-    Router::new().route("/v1/tree", post(tree)).route("/v1/tree/session", post(session))
+    Router::new().route("/v1/tree", post(tree))
 }
 
 /// What is asked.
@@ -86,7 +86,7 @@ async fn tree(
     Ok(json_response(&told))
 }
 
-async fn session(
+pub(crate) async fn session(
     State(site): State<Arc<Site>>,
     Extension(client): Extension<Client>,
     mut request: axum::extract::Request,

@@ -12,15 +12,15 @@
 use crate::problems::{Problem, problem};
 use crate::status::now_ms;
 use kit::cli::units::duration;
-use kit::handle::db::{Bucket, Database, Error, Range};
+use kit::handle::db::{Database, Error, Range};
 use kit::metrics::{GaugeSet, Registry};
 use kit::resources::tasks::supervise;
+use kit::standby::BUCKET as ARCHIVES;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-pub(crate) const ARCHIVES: Bucket = Bucket::system("_archive");
 const PERIOD: Duration = Duration::from_secs(5);
 /// An archive is behind after this time, or after two of its intervals.
 const STALE_MS: u64 = 300_000;

@@ -7,6 +7,12 @@
 use base::{Bytes, ConnId, Time};
 use std::net::SocketAddr;
 
+/// The name of an administrator's connection that is served while the cluster is closed to clients.
+pub const MAINTENANCE: &str = "underpin-maintenance";
+/// The same for one that is served only then. A standby's follower that is late cannot write over the
+/// data of clients.
+pub const FOLLOWER: &str = "underpin-follower";
+
 /// How a client without credentials is treated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AnonymousAccess {

@@ -125,3 +125,29 @@ fn a_point_costs_its_changes_with_hundreds_of_shards() {
 fn deep_an_archive_follows_two_thousand_shards_under_load() {
     succeed(&mut pytest(&["-s", "test_shards.py", "-k", "deep"]));
 }
+
+#[test]
+fn an_archive_in_s3_uses_roles_and_checksums() {
+    succeed(&mut pytest(&["test_s3.py"]));
+}
+
+#[test]
+fn a_standby_takes_over_at_one_cut_and_fences_its_primary() {
+    succeed(&mut pytest(&["test_standby.py", "-k", "not switchover"]));
+}
+
+#[test]
+fn a_switchover_loses_nothing() {
+    succeed(&mut pytest(&["test_standby.py", "-k", "switchover"]));
+}
+
+#[test]
+fn a_standby_equals_a_restore() {
+    succeed(&mut pytest(&["test_standby_copy.py", "-k", "calm"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_standby_equals_a_restore_after_kills_and_after_falling_out_of_the_archive() {
+    succeed(&mut pytest(&["test_standby_copy.py", "-k", "not calm"]));
+}

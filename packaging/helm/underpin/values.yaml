@@ -70,8 +70,8 @@ archiver:
   s3Endpoint: ""
   # A PersistentVolumeClaim, which is mounted at /archive.
   claimName: ""
-  # A Secret with the encryption key in archive.key. For S3, it also has AWS_ACCESS_KEY_ID,
-  # AWS_SECRET_ACCESS_KEY and optionally AWS_REGION.
+  # A Secret with the encryption key in archive.key. For S3, it may have AWS_REGION, and has
+  # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY unless the pod has a role.
   secretName: ""
   # How far back a restore must be possible.
   keep: 14d

@@ -5,6 +5,7 @@
 //! | `b` blob | the [`Row`] of a referenced blob |
 //! | `u` blob | the [`Row`] of a blob that is being written or awaits collection |
 //! | `r` random | blobs that have each lost a reference, which the collector has yet to count |
+//! | `q` random | the same in a standby, where the primary's counts hold until the promotion |
 //! | `h` number | a hold: nothing is collected while one exists |
 //! | `m` | the marker, which is written before the first blob |
 //! | `i` | a random name of the cluster, for the labels of disks |
@@ -24,6 +25,7 @@ pub const CHUNKS: Bucket = Bucket::system("_chunks");
 pub const REFERENCED: u8 = b'b';
 pub const UNREFERENCED: u8 = b'u';
 pub const RELEASED: u8 = b'r';
+pub const RELEASED_BY_PRIMARY: u8 = b'q';
 pub const HOLD: u8 = b'h';
 pub const GENERATION: u8 = b'g';
 pub const MARKER: &[u8] = b"m";
@@ -58,9 +60,14 @@ pub struct BlobInfo {
 }
 
 impl BlobInfo {
+    /// Whether a key of [`CHUNKS`] is that of a referenced blob.
+    pub fn is_key(key: &[u8]) -> bool {
+        key.first() == Some(&REFERENCED)
+    }
+
     /// Reads an entry of [`CHUNKS`]. Returns `None` unless it is the row of a referenced blob.
     pub fn of_entry(key: &[u8], value: Bytes) -> Result<Option<BlobInfo>, Error> {
-        if key.first() != Some(&REFERENCED) {
+        if !BlobInfo::is_key(key) {
             return Ok(None);
         }
         let Row { size, redundancy, .. } = Row::decode(value)?;

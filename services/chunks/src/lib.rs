@@ -54,6 +54,7 @@ mod reader;
 mod rebalance;
 mod repair;
 mod safety;
+mod standby;
 mod store;
 pub mod testing;
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! then the blobs, which the node places in its own cluster.
 
 mod extract;
+mod standby;
 
 pub use extract::EXTRACT;
 
@@ -53,6 +54,7 @@ pub const BACKUP: Backup = Backup {
     },
     size_label: Some("in large files"),
     restorer: || Box::new(Pieces),
+    follower: &standby::Blobs,
 };
 
 /// A block: a piece of a blob. The pieces of a blob are in order.

@@ -51,6 +51,10 @@ const S3: Listener = Listener {
     default_port: 9000,
     refusal: b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 89\r\n\r\n\
         <Error><Code>SlowDown</Code><Message>The node has too many connections.</Message></Error>",
+    when_closed:
+        b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 119\r\n\r\n\
+        <Error><Code>ServiceUnavailable</Code>\
+        <Message>This cluster is a standby or has been replaced by one.</Message></Error>",
     serves_over_limit: false,
 };
 
@@ -101,6 +105,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let front = s3::Front::new(s3::Api { context: context.clone(), namespace, metrics });
     Ok(Started {
         http: routes::routes(front.clone()),
+        maintenance: routes::maintenance(front.clone()),
         streams: vec![(S3.name, s3::connection::handler(front))],
         ..Started::default()
     })

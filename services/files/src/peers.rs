@@ -13,7 +13,14 @@ const FRAGMENTS: &str = "files.fragments.unchecked";
 /// Starts this node's store, and answers the other nodes' calls with it.
 pub fn start_store(context: &Context, options: Options) -> Result<Store, String> {
     let (links, disks) = (Links(context.peers()), crate::disks::configured(context)?);
-    let store = Store::start(context.database().clone(), Arc::new(links), disks, options);
+    // A standby repairs and collects its blobs too.
+    let db = context.for_maintenance().database().clone();
+    let store = Store::start(db, Arc::new(links), disks, options);
+    let promoted = store.clone();
+    context.at_promotion(move |_| {
+        let store = promoted.clone();
+        async move { store.promote().await.map_err(|error| error.to_string()) }
+    });
     let stopping = store.clone();
     context.before_stop(move || {
         let store = stopping.clone();

@@ -34,14 +34,21 @@ pub fn routes(front: Front) -> Router {
     Router::new()
         .route("/v1/files/s3/", any(s3))
         .route("/v1/files/s3/{*path}", any(s3))
-        .route("/v1/files/status", get(status))
         .route("/v1/files/degraded", get(crate::degraded::list))
         .merge(crate::mount_routes::routes())
         .route("/v1/files/quotas/{bucket}", get(show_quota).put(set_quota))
         .route("/v1/files/keys/{id}/check", post(check_key))
         .route("/v1/files/leases/{bucket}", post(lease))
-        .route("/v1/files/holds/{number}", put(hold).delete(hold))
         .route("/v1/files/rows", put(restore_rows))
+        .with_state(front)
+}
+
+/// Those that use only the chunk store.
+pub fn maintenance(front: Front) -> Router {
+    Router::new()
+        .route("/v1/files/status", get(status))
+        .route("/v1/files/holds/{number}", put(hold).delete(hold))
+        .route("/v1/files/index", put(follow_index).delete(follow_index))
         .route("/v1/files/blobs/{id}", get(export).put(import))
         .with_state(front)
 }
@@ -279,6 +286,23 @@ async fn restore_rows(State(front): State<Front>, request: Request) -> Result<Re
         true => ().into_response(),
         false => (StatusCode::CONFLICT, Json(json!({"kept": taken}))).into_response(),
     })
+}
+
+/// Takes changed rows of the primary's chunk store, or forgets them all. Each key has its length in
+/// front, and is followed by an optional value.
+async fn follow_index(State(front): State<Front>, request: Request) -> Result<()> {
+    let ((head, body), chunks) = (request.into_parts(), &front.api.namespace.chunks);
+    authorize(&front, &head, &BACKUP).await?;
+    ensure(front.api.context.gate().is_filling(), Code::AccessDenied, "This is no standby.")?;
+    if head.method == "DELETE" {
+        return Ok(chunks.forget_primary().await?);
+    }
+    let (mut from, mut rows) = (Reader::new(read_body(body, ROWS_BYTES_MAX).await?), Vec::new());
+    while from.left() > 0 {
+        let row = from.blob().and_then(|key| Ok((key, from.option(Reader::blob)?)));
+        rows.push(row.map_err(|why| Error::new(Code::InvalidArgument, format!("{why}.")))?);
+    }
+    Ok(chunks.follow(&rows).await?)
 }
 
 async fn read_body(body: Body, limit: usize) -> Result<Bytes> {

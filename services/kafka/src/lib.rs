@@ -51,6 +51,7 @@ const LISTENER: Listener = Listener {
     default_port: 9092,
     // The protocol has no answer without a request.
     refusal: b"",
+    when_closed: b"",
     serves_over_limit: false,
 };
 
@@ -82,6 +83,8 @@ fn start(context: &Context) -> Result<Started, String> {
     db.spawn(supervise("kafka-groups", move || sweeper::groups(other.clone())));
     let observer = broker.clone();
     db.spawn(supervise("kafka-outages", move || sweeper::outages(observer.clone())));
+    let own = db.clone();
+    context.at_promotion(move |margin| stored::skip_producer_ids(own.clone(), margin));
     let serve: StreamHandler =
         Arc::new(move |stream, client| Box::pin(connection::serve(broker.clone(), stream, client)));
     Ok(Started { streams: vec![(LISTENER.name, serve)], ..Started::default() })

@@ -2,7 +2,7 @@
 
 use crate::wire::codec::{Codec, Field};
 use bytes::Bytes;
-use handle::db::Bucket;
+use handle::db::{Bucket, Database};
 use kit::restore::{Choice, Conflicts, Mixed, Role, Rule};
 
 /// | key | value |
@@ -28,7 +28,14 @@ pub const RESTORE: &[Rule] = &[Rule::Mixed(Mixed {
     }),
 })];
 
+pub const PRODUCER_IDS: &str = "producer_ids";
 const FORMAT: i8 = 1;
+
+/// Producers of the lost primary go on with ids that its standby has never heard of.
+pub async fn skip_producer_ids(db: Database, margin: u64) -> Result<(), String> {
+    let skipped = db.add(&KAFKA, PRODUCER_IDS, margin.try_into().unwrap_or(i64::MAX)).await;
+    skipped.map(drop).map_err(|error| error.to_string())
+}
 
 pub fn encode<T: Field>(mut value: T) -> Bytes {
     let mut out = Codec::writer(FORMAT.into(), true);

@@ -50,8 +50,9 @@ pub const SERVICE: Service = Service {
 };
 
 fn start(context: &Context) -> Result<Started, String> {
+    let context = &context.for_maintenance();
     let prober = prober::start(context);
     let services = services::Services::start(context, &prober);
-    let http = report::routes(context, prober, services).merge(requests::routes(context));
-    Ok(Started { http, ..Started::default() })
+    let maintenance = report::routes(context, prober, services).merge(requests::routes(context));
+    Ok(Started { maintenance, ..Started::default() })
 }

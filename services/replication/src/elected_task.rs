@@ -10,6 +10,7 @@ use handle::db::{Database, Error};
 use handle::peers::Peers;
 use kit::Role;
 use kit::resources::tasks::supervise;
+use kit::standby::Gate;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,7 @@ pub struct ElectedTask {
     db: Database,
     peers: Peers,
     role: Role,
+    gate: Gate,
     signals: Arc<Signals>,
 }
 
@@ -76,7 +78,7 @@ impl ElectedTask {
         let work = Work { db: db.clone(), signals: Arc::clone(&signals) };
         let role = Role::new(name, &db, &peers, kit::role::PERIOD, work);
         context.add_role(&role);
-        ElectedTask { name, db, peers, role, signals }
+        ElectedTask { name, db, peers, role, gate: context.gate().clone(), signals }
     }
 
     /// Lets this node look for work.
@@ -113,10 +115,12 @@ impl ElectedTask {
     {
         let (db, role, signals) = (&self.db, &self.role, &*self.signals);
         loop {
+            self.gate.until_open().await;
             match has_work().await {
                 Ok(false) => {
                     let _ = role.resign().await;
-                    signals.woken.notified().await;
+                    // A standby gets its work from the archive, which wakes nobody.
+                    select(pin!(signals.woken.notified()), pin!(self.gate.until_closed())).await;
                     continue;
                 }
                 // An error means that the cluster is unavailable, which only makes the wait longer.

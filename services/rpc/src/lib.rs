@@ -61,6 +61,7 @@ const THRIFT: Listener = Listener {
     protocol: "Thrift",
     default_port: 9190,
     refusal: b"",
+    when_closed: b"",
     serves_over_limit: true,
 };
 

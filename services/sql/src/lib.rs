@@ -35,6 +35,7 @@
 //! | `variables` | defines the system variables, and holds a session's values |
 //! | `engine` | holds what a node's sessions share |
 //! | `usage` | measures databases and tables for `underpin usage` |
+//! | `promotion` | skips ids when a standby is promoted |
 //! | `creators` | keeps the privileges that a routine's creator gets |
 //! | `session` | holds one client's state, with its transactions and locks |
 //! | `topic_tables` | lets statements use topics and consumers' offsets as tables |
@@ -83,6 +84,7 @@ mod load;
 mod maintenance;
 mod planned;
 mod process;
+mod promotion;
 mod purge;
 mod query;
 mod redaction;
@@ -224,6 +226,7 @@ fn start(context: &Context) -> Result<Started, String> {
     crate::replication::start(&engine);
     scheduler::start(&engine);
     usage::register(&engine);
+    promotion::register(&engine);
     let served = Arc::clone(&engine);
     let handler: StreamHandler =
         Arc::new(move |stream, peer| Box::pin(wire::serve(Arc::clone(&served), stream, peer)));

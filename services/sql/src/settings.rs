@@ -23,6 +23,7 @@ pub const MYSQL: Listener = Listener {
     protocol: "MySQL",
     default_port: 3306,
     refusal: b"\x17\0\0\0\xff\x10\x04Too many connections",
+    when_closed: b"\x38\0\0\0\xff\x0a\x05This cluster is a standby or has been replaced by one",
     serves_over_limit: true,
 };
 

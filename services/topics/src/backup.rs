@@ -7,6 +7,7 @@
 //! | `compacted` | compaction that overtakes a backup |
 //! | `deleted_messages` | queued messages of SQL whose batches were deleted before the copy |
 //! | `stale_keys` | deleted keys that a merge cannot remove |
+//! | `standby` | following an archive |
 //! | `extract` | restoring one topic under a new name |
 
 mod compacted;
@@ -15,6 +16,7 @@ mod deleted_messages;
 mod export;
 mod extract;
 mod stale_keys;
+mod standby;
 #[cfg(test)]
 mod tests;
 
@@ -60,6 +62,7 @@ pub const BACKUP: Backup = Backup {
     describe_series: export::describe,
     size_label: None,
     restorer: || Box::<Import>::default(),
+    follower: &standby::Logs,
 };
 
 /// A block: some consecutive batches of a partition.
@@ -92,17 +95,14 @@ impl Restorer for Import {
     /// skipped.
     fn store(&mut self, session: &dyn Session, block: Bytes) -> Result<(), Failed> {
         let page = Page::decode(block).map_err(malformed)?;
-        let Page { topic, id, partition, start, next, batches, deleted, round } = &page;
+        let Page { topic, partition, deleted, round, .. } = &page;
         if let Some(round) = round {
             return restore_round(session, &page, round);
         }
         if let Some(deleted) = deleted {
             return deleted_messages::restore(session, &page, deleted);
         }
-        let batches = batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
-        let body =
-            json!({"id": id, "start": start, "next": next, "batches": Value::from_iter(batches)});
-        let answer = send(session, "POST", &path(topic, *partition), Some(&body))?;
+        let answer = send(session, "POST", &path(topic, *partition), Some(&page.to_json()))?;
         let answer = answer.unwrap_or_default();
         let stale = self.stale.entry((topic.clone(), *partition)).or_default();
         stale.compare(session, &page, answer["own_end"].as_u64().unwrap_or(0))?;
@@ -162,6 +162,13 @@ impl Page {
         self.next = self.next.min(offset);
         self.start = self.start.min(self.next);
         rest
+    }
+
+    /// The body of a request that stores its batches.
+    fn to_json(&self) -> Value {
+        let Page { id, start, next, batches, .. } = self;
+        let batches = batches.iter().map(|(offset, bytes)| json!([offset, base64::encode(bytes)]));
+        json!({"id": id, "start": start, "next": next, "batches": Value::from_iter(batches)})
     }
 
     fn encode(&self) -> Bytes {

@@ -449,6 +449,14 @@ impl Catalog {
         }
     }
 
+    /// Gives all logs their topics' settings. Those of a standby have none, so that they keep whatever
+    /// the primary keeps.
+    pub(crate) async fn provision_all(&self) -> Result<()> {
+        let names = Vec::from_iter(self.list().await?.iter().map(|topic| topic.name.clone()));
+        let provision = |name: String| async move { self.provision(&name).await.map(drop) };
+        stream::iter(names).map(provision).buffered(FAN_OUT).try_collect().await
+    }
+
     /// Stores a topic, unless its row has changed since it was read.
     async fn replace_unchanged(&self, read: Version, topic: &Topic) -> Result<()> {
         let write = Write::set(topic.encode());

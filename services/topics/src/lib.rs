@@ -109,5 +109,9 @@ fn start(context: &Context) -> std::result::Result<Started, String> {
     probe::register(context, &topics);
     usage::register(context, &topics);
     let http = http::routes(context, &topics).layer(axum::Extension(history));
-    Ok(Started { http, ..Started::default() })
+    context.at_promotion(move |_| {
+        let topics = topics.clone();
+        async move { topics.catalog().provision_all().await.map_err(|error| error.to_string()) }
+    });
+    Ok(Started { http, maintenance: http::maintenance(context), ..Started::default() })
 }

@@ -33,7 +33,7 @@ pub(super) struct Identity {
     pub(super) only_reads: bool,
     /// Users without a password are not for it.
     barred: bool,
-    http: bool,
+    pub(super) http: bool,
 }
 
 impl Identity {
@@ -213,7 +213,7 @@ impl Identity {
             Request::One(op) => needs.push(change(op)),
             Request::Multi(ops) => needs.extend(ops.iter().map(change)),
             Request::Ask(query) => question(query, &mut needs),
-            Request::Sync(_) | Request::Reconfig => {}
+            Request::Sync(_) | Request::RaiseZxid(_) | Request::Reconfig => {}
             Request::Ping
             | Request::Auth { .. }
             | Request::Sasl(_)

@@ -211,7 +211,9 @@ impl Conn {
                 break;
             }
             let length = u32::from_be_bytes(*head) as usize;
-            if length > shared.options.frame_bytes_max {
+            // Over HTTP, a closed cluster admits only administrators.
+            let is_barred = shared.options.policy.is_closed() && !self.who.http;
+            if length > shared.options.frame_bytes_max || is_barred {
                 self.end();
                 break;
             }
@@ -404,6 +406,12 @@ impl Conn {
                 self.stage = Stage::Ending;
                 (Format::Close(xid), Call::Command(Command::Close { session, at }))
             }
+            Ok(request::Request::RaiseZxid(least))
+                if self.who.http && shared.options.policy.is_closed() =>
+            {
+                (Format::Plain(xid), Call::Command(Command::RaiseZxid(least)))
+            }
+            Ok(request::Request::RaiseZxid(_)) => (Format::Refused(xid, Error::NoAuth), here),
             Ok(request::Request::Reconfig) => {
                 (Format::Refused(xid, Error::ReconfigDisabled), Call::Command(Command::Skip))
             }

@@ -33,6 +33,8 @@ pub enum Request {
     WhoAmI,
     /// Changes the cluster's members.
     Reconfig,
+    /// Raises the zxid to this one.
+    RaiseZxid(u64),
     /// Ends the session.
     Close,
 }
@@ -83,6 +85,7 @@ pub fn read(code: i32, body: Bytes) -> Result<Request, Unread> {
             from.long()?;
             Request::Reconfig
         }
+        op::RAISE_ZXID => Request::RaiseZxid(u64::try_from(from.long()?).unwrap_or(0)),
         op::CLOSE => Request::Close,
         // By itself it would change nothing and tell nothing (ZOOKEEPER-2623).
         op::CHECK => return Err(Unread::Unknown),

@@ -2,9 +2,10 @@
 
 use super::logins::{self, Logins};
 use super::nodes::{Listeners, Nodes};
+use super::standby::{self, Switches};
 use super::users::{NodeUsers, await_reading};
 use api::{Call, Consistency, Reply};
-use base::{Bytes, ConnId, Failure, Wall};
+use base::{Bytes, ConnId, Failure, NotDone, Wall};
 use gateway::accounts::{Accounts, Audited, Login, Proof};
 use gateway::book::Book;
 use gateway::guard::Policy;
@@ -51,6 +52,8 @@ pub struct NodeHost {
     pub(super) node: runtime::Cluster,
     services: &'static [Service],
     database: Database,
+    maintenance_database: Database,
+    pub(super) switches: Switches,
     metrics: Registry,
     resources: Resources,
     hooks: Hooks,
@@ -83,16 +86,26 @@ impl NodeHost {
         let accounts = SharedAccounts(Arc::new(Mutex::new(accounts)));
         let bound = listeners.plain.values().chain(listeners.tls.values()).copied();
         let metrics = Registry::default();
+        let hooks = Hooks::default();
+        hooks.gate().set(standby::last_state(&directory));
+        let (gate, gateways) = (hooks.gate().clone(), Arc::clone(&access.policy.closed));
+        let switches = Switches { gate, gateways, is_known: Arc::default() };
+        let database = |switches| {
+            let local = LocalNode { node: node.clone(), switches };
+            adapter::database(Arc::clone(&world), Arc::new(local))
+        };
         NodeHost {
             logins: Logins::new(access.policy.clone(), &metrics),
-            database: adapter::database(world, Arc::new(LocalNode(node.clone()))),
+            database: database(Some(switches.clone())),
+            maintenance_database: database(None),
+            switches,
             users: NodeUsers::new(node.clone(), accounts.clone(), access.clone(), dev),
             nodes: Nodes::start(node.clone(), listeners, &directory),
             node,
             services,
             metrics,
             resources,
-            hooks: Hooks::default(),
+            hooks,
             accounts,
             access,
             directory,
@@ -160,6 +173,10 @@ impl kit::Host for NodeHost {
 
     fn database(&self) -> &Database {
         &self.database
+    }
+
+    fn maintenance_database(&self) -> &Database {
+        &self.maintenance_database
     }
 
     fn transport(&self) -> Arc<dyn Transport> {
@@ -394,11 +411,37 @@ impl Drop for Attempt {
 }
 
 /// The node in this process.
-struct LocalNode(runtime::Cluster);
+struct LocalNode {
+    node: runtime::Cluster,
+    /// Set unless it serves maintenance. A closed cluster then looks like one that is out of reach.
+    switches: Option<Switches>,
+}
+
+impl LocalNode {
+    fn is_stopped(&self) -> bool {
+        self.switches.as_ref().is_some_and(|it| it.gate.state().stops_services())
+    }
+}
 
 impl adapter::Node for LocalNode {
     fn call(&self, call: Call, timeout: Duration) -> Later<Result<Reply, Failure>> {
-        let node = self.0.clone();
+        const OUT_OF_REACH: Failure = Failure::NotDone(NotDone::NoQuorum);
+        let node = self.node.clone();
+        if let Some(switches) = self.switches.as_ref().filter(|it| !*it.is_known.borrow()) {
+            let Switches { gate, is_known, .. } = switches.clone();
+            return Box::pin(async move {
+                let (began, mut is_known) = (tokio::time::Instant::now(), is_known.subscribe());
+                let is_known = !node.is_cut_off()
+                    && tokio::time::timeout(timeout, is_known.wait_for(|it| *it)).await.is_ok();
+                if !is_known || gate.state().stops_services() {
+                    return Err(OUT_OF_REACH);
+                }
+                node.call(call, Consistency::Strong, timeout.saturating_sub(began.elapsed())).await
+            });
+        }
+        if self.is_stopped() {
+            return Box::pin(std::future::ready(Err(OUT_OF_REACH)));
+        }
         Box::pin(async move { node.call(call, Consistency::Strong, timeout).await })
     }
 
@@ -407,15 +450,15 @@ impl adapter::Node for LocalNode {
     }
 
     fn is_cut_off(&self) -> bool {
-        self.0.is_cut_off()
+        self.node.is_cut_off() || self.is_stopped()
     }
 
     fn lacks_room(&self) -> bool {
-        self.0.metrics().services_lack_room.get() > 0
+        self.node.metrics().services_lack_room.get() > 0
     }
 
     fn cluster_version(&self) -> base::ClusterVersion {
-        self.0.cluster_version()
+        self.node.cluster_version()
     }
 }
 

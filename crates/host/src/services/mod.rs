@@ -27,6 +27,7 @@ mod replica_clients;
 mod running;
 mod sentinel;
 mod socket;
+pub(crate) mod standby;
 mod surroundings;
 mod threads;
 mod usage;

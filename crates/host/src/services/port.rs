@@ -3,6 +3,7 @@
 use super::socket::Socket;
 use base::Bytes;
 use kit::proxy::Proxies;
+use kit::standby::Gate;
 use kit::{Connection, Listener, Stream, StreamHandler};
 use resources::connections::{Share, Slot};
 use resources::{Resources, tasks};
@@ -26,6 +27,8 @@ pub struct Port {
     pub share: Share,
     /// The node's memory and requests.
     pub resources: Resources,
+    /// It has no clients while this is closed.
+    pub gate: Gate,
 }
 
 /// What is known of a client when its connection is ready.
@@ -97,7 +100,7 @@ impl Port {
             .or_else(|| self.listener.serves_over_limit.then(|| self.share.admit_extra())?)
     }
 
-    /// Serves one client, or tells it that the listener is full. `tcp` finds the stream's socket.
+    /// Serves one client, or tells it that the listener is full or closed. `tcp` finds the stream's socket.
     pub async fn serve<S: Stream + 'static>(
         &self,
         slot: Option<Slot>,
@@ -107,9 +110,11 @@ impl Port {
         handler: StreamHandler,
     ) {
         let Arrival { address, is_address_known, certified_user, exposed, tls, proxies } = arrival;
-        let Some(slot) = slot else {
+        let is_closed = self.gate.is_closed();
+        let Some(slot) = slot.filter(|_| !is_closed) else {
+            let Listener { refusal, when_closed, .. } = self.listener;
             let refuse = async {
-                stream.write_all(self.listener.refusal).await?;
+                stream.write_all(if is_closed { when_closed } else { refusal }).await?;
                 stream.shutdown().await?;
                 copy(&mut stream, &mut sink()).await
             };
@@ -130,6 +135,8 @@ impl Port {
         };
         tokio::select! {
             biased;
+            // It comes first, so that nothing is acknowledged afterwards.
+            () = self.gate.until_closed() => {}
             _ = tasks::contain("a connection", handler(Box::new(socket), connection)) => {}
             () = client.stuck() => {}
             () = slot.displaced() => {}

@@ -2,7 +2,7 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{Port, RedisSurroundings, SENTINEL, Threads, sentinel, usage};
+use super::{Port, RedisSurroundings, SENTINEL, Threads, sentinel, standby, usage};
 use crate::differences::Differences;
 use crate::proxies::ByListener;
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
@@ -10,6 +10,7 @@ use crate::users::logouts::Logouts;
 use crate::users::sessions::{Sessions, Signer};
 use axum::Router;
 use kit::cli::report::{Exit, Failed};
+use kit::standby::Gate;
 use kit::{Context, GRPC, Host, Listener, Peers, Service, Settings};
 use resources::Resources;
 use resources::connections::Pool;
@@ -26,6 +27,7 @@ const HTTP: Listener = Listener {
     protocol: "HTTP",
     default_port: 8080,
     refusal: b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n",
+    when_closed: b"",
     serves_over_limit: true,
 };
 
@@ -132,23 +134,26 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let built_in = [HTTP].into_iter().chain(sentinel_address.map(|_| SENTINEL));
     let declared = Vec::from_iter(super::listeners(all).into_iter().chain(built_in));
     let resources = Resources::new(start.request_memory_bytes, declared.len());
-    let port = |listener: Listener| {
-        let (share, resources) = (connections.share(connections_max), resources.clone());
-        (listener.name, Port { listener, share, resources })
-    };
-    let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     let host = NodeHost::new(server, all, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
+    let port = |listener: Listener| {
+        let (share, resources) = (connections.share(connections_max), resources.clone());
+        // These refuse single requests.
+        let stays_open = [HTTP.name, GRPC.name, SENTINEL.name].contains(&listener.name);
+        let gate = if stays_open { Gate::default() } else { host.hooks().gate().clone() };
+        (listener.name, Port { listener, share, resources, gate })
+    };
+    let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     start.surroundings.connect(&host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
     let differences = Differences::start(Peers::new(host.transport(), "settings"), start.compared);
-    let (mut http, mut checks) =
-        (Router::new(), vec![Arc::new(differences) as Arc<dyn web::Check>]);
+    let (mut maintenance, closed) = standby::start(host.clone(), host.switches.clone(), tasks);
+    let (mut http, mut checks) = (Router::new(), vec![Arc::new(differences) as _, closed]);
     if let Some(book) = book {
         crate::users::usage::report(Arc::clone(&book), host.metrics());
         let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "secrets");
         let (routes, check) = crate::secrets::start(context, book, server.cluster(), tasks);
-        http = routes;
+        maintenance = maintenance.merge(routes);
         checks.push(check);
     }
 
@@ -160,6 +165,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         let started = (service.start)(&context)
             .map_err(|why| failed(&format!("the service {} cannot start", service.name), why))?;
         http = http.merge(started.http);
+        maintenance = maintenance.merge(started.maintenance);
         grpc = grpc.merge(started.grpc);
         handlers.extend(started.streams);
         preambles.extend(started.preambles);
@@ -169,9 +175,11 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let logouts =
         Logouts::start(Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "logouts"), tasks);
     let sessions = Some(Arc::new(Sessions::new(start.signer, logouts)) as Arc<dyn web::Sessions>);
-    let services = web::Services { all, routes: http, metrics, peers, context, sessions, checks };
+    let services =
+        web::Services { all, routes: http, maintenance, metrics, peers, context, sessions, checks };
     handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
-    handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.database(), grpc));
+    let grpc = web::unless_closed(grpc, host.hooks().gate().clone());
+    handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.maintenance_database(), grpc));
     handlers.extend(
         sentinel_address.map(|at| (SENTINEL.name, sentinel::handler(server.cluster(), 0, at))),
     );

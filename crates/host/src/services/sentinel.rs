@@ -12,6 +12,7 @@ pub const SENTINEL: Listener = Listener {
     protocol: "Sentinel",
     default_port: 26379,
     refusal: b"-ERR max number of clients reached\r\n",
+    when_closed: b"",
     serves_over_limit: false,
 };
 

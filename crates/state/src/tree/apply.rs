@@ -39,6 +39,9 @@ impl Tree {
         events: &mut Vec<Event>,
     ) -> Answer {
         self.zxid += u64::from(!matches!(command, Command::Join { .. }));
+        if let Command::RaiseZxid(least) = command {
+            self.zxid = self.zxid.max(*least);
+        }
         let zxid = self.zxid;
         let mut work = Work { tree: self, stamp, before: BTreeMap::new(), events };
         let result = match command {
@@ -67,6 +70,7 @@ impl Tree {
                 work.reap(paths);
                 Ok(Done::Nothing)
             }
+            Command::RaiseZxid(_) => Ok(Done::Nothing),
             Command::Skip => Err(Error::Marshalling),
         };
         work.finish(changes);

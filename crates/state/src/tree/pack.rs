@@ -167,6 +167,10 @@ impl Command {
                 paths.iter().for_each(|path| out.blob(path.as_bytes()));
             }
             Command::Skip => out.u8(5),
+            Command::RaiseZxid(least) => {
+                out.u8(9);
+                out.u64(*least);
+            }
             Command::Join { session, password, timeout_ms } => {
                 out.u8(6);
                 out.u64(*session);
@@ -192,6 +196,7 @@ impl Command {
             },
             7 => Command::One(By::decode_exceeding(from)?, Op::decode(from)?),
             8 => Command::Multi(By::decode_exceeding(from)?, list(from, Op::decode)?),
+            9 => Command::RaiseZxid(from.u64()?),
             seen => return Err(DecodeError::unknown("command of a tree", seen)),
         })
     }

@@ -51,6 +51,7 @@ pub struct Settings<'a> {
     pub hooks: &'a Hooks,
     pub cluster: String,
     pub with_users: bool,
+    pub every: Duration,
     pub keep: Option<Duration>,
     pub is_stopped: &'a AtomicBool,
 }
@@ -110,8 +111,8 @@ impl<'a> Archiver<'a> {
         }
     }
 
-    /// Takes a cut, and writes its packs.
-    pub fn prepare(&mut self) -> Result<Prepared, Failed> {
+    /// Takes a cut, and writes its packs. If it `is_needed`, there is a point even without changes.
+    pub fn prepare(&mut self, is_needed: bool) -> Result<Prepared, Failed> {
         let Settings { options, hooks, with_users, .. } = self.settings;
         let list = || {
             let mut all = buckets::with_system(&mut Client::new(options.clone()))?;
@@ -157,7 +158,7 @@ impl<'a> Archiver<'a> {
         copied?;
         let (older, pause_ms, bases) = (self.older(&cut), cut.pause_ms, self.based.len());
         let oldest_ms = older.iter().map(|(_, time_ms)| *time_ms).fold(began_ms, u64::min);
-        let point = if self.is_unchanged(&cut) {
+        let point = if !is_needed && self.is_unchanged(&cut) {
             self.draft = self.head.catalog.clone();
             self.packs.restart(self.head.point.number + 1);
             None
@@ -166,6 +167,11 @@ impl<'a> Archiver<'a> {
             Some(self.point(&cut, cursors, older))
         };
         Ok(Prepared { point, began_ms, oldest_ms, pause_ms, bases })
+    }
+
+    /// The next point reads the slow leaderless buckets too.
+    pub fn end_rests(&mut self) {
+        self.resting.values_mut().for_each(|(_, until)| *until = Instant::now());
     }
 
     /// A file that is gone, although the point that was just prepared needs it.
@@ -453,6 +459,8 @@ impl<'a> Archiver<'a> {
             older,
             newer: cut.newer.clone(),
             flags: self.flags(),
+            every_ms: self.settings.every.as_millis() as u64,
+            sealed_by: None,
             changes: catalog::difference(if is_checkpoint { &none } else { catalog }, &self.draft),
         }
     }

@@ -6,7 +6,7 @@
 //!
 //! | module | what it is about |
 //! | --- | --- |
-//! | `location`, `s3` | a directory or a bucket, as a set of immutable files |
+//! | `location`, `s3`, `credentials` | a directory or a bucket, as a set of immutable files |
 //! | `secret`, `frames` | the key file; checksums, compression and encryption |
 //! | `catalog`, `point` | what a point consists of, and its file |
 //! | `store` | reading, publishing and pruning points |
@@ -19,10 +19,13 @@
 //! | `metrics`, `status`, `scrub`, `run` | `archive run` |
 //! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
 //! | `transactions` | listing transactions, and restoring to just before one |
+//! | `pins`, `seal` | what a standby writes to an archive: what it still needs, and its promotion |
+//! | [`standby`] | `underpin standby` |
 
 mod archiver;
 mod catalog;
 mod collections;
+mod credentials;
 pub(crate) mod frames;
 mod inspect;
 mod intact;
@@ -30,14 +33,17 @@ mod layers;
 mod location;
 mod metrics;
 mod packs;
+mod pins;
 mod point;
 mod restore;
 mod run;
 mod s3;
 mod scrub;
+mod seal;
 pub(crate) mod secret;
 mod series;
 mod shards;
+pub mod standby;
 mod status;
 mod store;
 #[cfg(test)]
@@ -155,8 +161,8 @@ pub struct Forget {
 /// Where an archive is.
 #[derive(Debug, clap::Args)]
 struct LocationArgs {
-    /// A directory, or s3://BUCKET[/PREFIX] with the keys in AWS_ACCESS_KEY_ID and
-    /// AWS_SECRET_ACCESS_KEY
+    /// A directory, or s3://BUCKET[/PREFIX] with credentials from AWS_ACCESS_KEY_ID and
+    /// AWS_SECRET_ACCESS_KEY, a profile, or a role
     location: String,
     /// The S3 server, such as https://s3.example.com [default: AWS_ENDPOINT_URL_S3, or
     /// AWS_ENDPOINT_URL]

@@ -53,6 +53,10 @@ pub struct Point {
     pub newer: Vec<String>,
     /// The archiver's flags that have left something out, such as `without-files`.
     pub flags: Vec<String>,
+    /// The archiver's interval, or 0 if it did not say.
+    pub every_ms: u64,
+    /// If this [ends the archive](super::seal), the cluster that has written it.
+    pub sealed_by: Option<String>,
 }
 
 pub fn file_name(number: u64) -> String {
@@ -138,6 +142,8 @@ impl Point {
             out.varint(texts.len() as u64);
             texts.iter().for_each(|it| text(&mut out, it));
         }
+        out.varint(self.every_ms);
+        out.option(self.sealed_by.as_deref(), text);
         out.finish()
     }
 
@@ -168,6 +174,8 @@ impl Point {
             },
             newer: if from.left() == 0 { Vec::new() } else { many(from, read_text)? },
             flags: if from.left() == 0 { Vec::new() } else { many(from, read_text)? },
+            every_ms: if from.left() == 0 { 0 } else { from.varint()? },
+            sealed_by: if from.left() == 0 { None } else { from.option(read_text)? },
             ..Point::default()
         })
     }

@@ -1,6 +1,6 @@
 //! `underpin archive run`: makes points for as long as it holds the lease.
 //!
-//! Only a wrong setup ends it. If the cluster or the location fails later, it says so and tries again.
+//! Only a wrong setup or a [seal](super::seal) ends it. If the cluster or the location fails later, it says so and tries again.
 //! The cluster keeps nothing for it meanwhile.
 
 use super::archiver::{Archiver, Prepared, Settings};
@@ -9,6 +9,7 @@ use super::metrics::{self, Metrics};
 use super::point::Point;
 use super::scrub::Scrub;
 use super::secret::Secret;
+use super::standby::{Fencing, refuse_standby};
 use super::status::Status;
 use super::store::{Archive, State};
 use super::{Run, show_time};
@@ -58,11 +59,14 @@ struct Runner<'a> {
     listed_at: Option<Instant>,
     scrub: Scrub,
     has_wrong_clock: bool,
+    fencing: Fencing<'a>,
+    /// How the command ends, once the archive is sealed.
+    end: Option<Done>,
 }
 
 /// Runs until it is told to stop.
 pub fn run(args: &Run, hooks: &Hooks) -> Done {
-    let (archive, options) = (Archive::new(&args.location)?, args.connect.options()?);
+    let (archive, options) = (Archive::new(&args.location)?, args.connect.reading_options()?);
     if archive.secret.as_ref().is_some_and(Secret::is_weak) {
         return Err(Failed::new(Exit::Usage, "the key file has little else than white space")
             .help("make one: openssl rand -hex 32 > FILE"));
@@ -89,9 +93,10 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
     let lease = Lease::start(buckets::open_own(&options)?, &id, LEASE)?;
     let (client, last_key) = (buckets::open_own(&options)?, format!("last/{id}"));
     let status = Status::new(&id, &lease.owner, &archive.name, args);
-    let (with_users, keep) = (!args.connect.without_users, args.keep);
+    let (with_users, every, keep) = (!args.connect.without_users, args.every, args.keep);
     let (archive, is_stopped) = (&archive, &*is_stopped);
-    let settings = &Settings { archive, options, hooks, cluster, with_users, keep, is_stopped };
+    let settings =
+        &Settings { archive, options, hooks, cluster, with_users, every, keep, is_stopped };
     let (archiver, wants_new_base, is_pruning_due) = (None, args.new_base, true);
     let mut runner = Runner {
         args,
@@ -109,8 +114,11 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         listed_at: None,
         scrub: Scrub::new(args.verify_every),
         has_wrong_clock: false,
+        fencing: Fencing::new(archive, &settings.options, &id)?,
+        end: None,
     };
-    if args.once { runner.run_once() } else { runner.run() }
+    if args.once { runner.run_once() } else { runner.run() }?;
+    runner.end.take().unwrap_or(Ok(()))
 }
 
 /// Whether the cluster's history includes a point, which it does not after a return to a snapshot
@@ -135,14 +143,14 @@ fn follows(
 
 /// A service reports a conflict if it had to save data that is newer than the cut. The draft keeps
 /// that data, so the next cut is quickly complete.
-fn prepare(archiver: &mut Archiver) -> Result<Prepared, Failed> {
+fn prepare(archiver: &mut Archiver, is_needed: bool) -> Result<Prepared, Failed> {
     for _ in 1..CUTS_MAX {
-        match archiver.prepare() {
+        match archiver.prepare(is_needed) {
             Err(failed) if failed.exit == Exit::Conflict => {}
             prepared => return prepared,
         }
     }
-    archiver.prepare()
+    archiver.prepare(is_needed)
 }
 
 impl Runner<'_> {
@@ -206,7 +214,7 @@ impl Runner<'_> {
     }
 
     fn is_stopped(&self) -> bool {
-        self.settings.is_stopped.load(Ordering::Relaxed)
+        self.end.is_some() || self.settings.is_stopped.load(Ordering::Relaxed)
     }
 
     /// Verifies files meanwhile, and returns early if one is damaged.
@@ -222,6 +230,10 @@ impl Runner<'_> {
             let Some(left) = until.checked_duration_since(Instant::now()) else { return };
             let pause = due.map_or(TICK, |due| due.saturating_duration_since(Instant::now()));
             if self.signals.recv_timeout(left.min(pause).min(TICK)).is_ok() {
+                return;
+            }
+            // The primary serves nobody while it waits for its last point.
+            if !pause.is_zero() && self.fencing.is_switching_over().unwrap_or(false) {
                 return;
             }
             let tree = self.archiver.as_mut().and_then(|(archiver, _)| archiver.tree.as_mut());
@@ -268,16 +280,28 @@ impl Runner<'_> {
 
     /// Makes a point if anything has changed, and prunes.
     fn step(&mut self, term: u64) -> Done {
+        refuse_standby(&self.settings.options)?;
         self.follow_clock()?;
         self.take_over(term)?;
         let head = &self.archiver.as_ref().expect("it has just taken over").0.head.point;
+        if let Some(sealer) = self.fencing.find_seal(head.number)? {
+            self.fencing.fence()?;
+            self.end = Some(Err(self.fencing.sealed(&sealer)));
+            return Ok(());
+        }
+        let is_last = self.fencing.is_switching_over()?;
+        // A standby tells an idle primary from a lost one by its points.
+        let is_needed = is_last || self.settings.archive.pinned()?.is_some();
         if !follows(&mut self.client, &self.last_key, head, None)? {
             say("warning: the cluster is older than the last point; everything is copied again");
             (self.archiver, self.wants_new_base) = (None, true);
             self.take_over(term)?;
         }
         let (archiver, known_in) = self.archiver.as_mut().expect("it has just taken over");
-        let prepared = prepare(archiver)?;
+        if is_last {
+            archiver.end_rests();
+        }
+        let prepared = prepare(archiver, is_needed)?;
         let is_thorough = self.listed_at.is_none_or(|at| at.elapsed() > LIST_AFTER);
         if let Some(name) = archiver.find_missing(is_thorough)? {
             return self.start_over(term, &name);
@@ -301,6 +325,7 @@ impl Runner<'_> {
             }
             let bytes = written_bytes + archiver.publish(point)?.ok_or_else(lost)?;
             (*known_in, self.wants_new_base) = (Some(term), false);
+            self.fencing.note_own(number);
             let mut metrics = locked(&self.metrics);
             metrics.points += 1;
             metrics.bases += prepared.bases as u64;
@@ -319,6 +344,10 @@ impl Runner<'_> {
         (metrics.current_ms, metrics.oldest_ms) = (prepared.began_ms, prepared.oldest_ms);
         metrics.pause_ms_max = metrics.pause_ms_max.max(prepared.pause_ms);
         drop(metrics);
+        if is_last && newest.older.is_empty() && self.fencing.seal(newest)? {
+            self.end = Some(put("the archive is sealed for a switchover"));
+            return Ok(());
+        }
         self.prune()
     }
 

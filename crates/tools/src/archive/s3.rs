@@ -1,15 +1,16 @@
 //! A prefix in a bucket of any S3 server, addressed by path and signed with version 4.
 
+use super::credentials::{Signer, sha256};
 use super::location::Location;
 use base::Bytes;
 use kit::cli::report::{Exit, Failed};
-use ring::{digest, hmac};
+use md5::{Digest, Md5};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use ureq::Agent;
-use ureq::http::Request;
+use ureq::http::{Request, request::Parts};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 
 const CONNECTING: Duration = Duration::from_secs(10);
@@ -17,6 +18,9 @@ const CONNECTING: Duration = Duration::from_secs(10);
 const ANSWERING: Duration = Duration::from_secs(120);
 /// The pauses before a failed request is repeated.
 const PAUSES_MS: [u64; 3] = [200, 1_000, 3_000];
+/// The codes of status 400 after which a request may succeed.
+const PASSING: [&str; 5] =
+    ["RequestTimeout", "BadDigest", "IncompleteBody", "ExpiredToken", "TokenRefreshRequired"];
 
 pub struct S3 {
     agent: Agent,
@@ -25,10 +29,7 @@ pub struct S3 {
     bucket: String,
     /// Empty, or with a slash at its end.
     prefix: String,
-    region: String,
-    key_id: String,
-    secret: String,
-    token: Option<String>,
+    signer: Signer,
 }
 
 #[derive(Default)]
@@ -67,21 +68,16 @@ impl S3 {
             return Err(usage("an archive in S3 needs the address of its server")
                 .help("give it as --s3-endpoint https://HOST[:PORT], or in AWS_ENDPOINT_URL"));
         };
-        let keys = variable(&["AWS_ACCESS_KEY_ID"]).zip(variable(&["AWS_SECRET_ACCESS_KEY"]));
-        let (key_id, secret) = keys.ok_or_else(|| {
-            usage("an archive in S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-        })?;
+        let region = variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1".into());
+        let agent = agent()?;
         let prefix = prefix.trim_matches('/');
         Ok(S3 {
-            agent: agent(scheme == "https")?,
+            signer: Signer::new(agent.clone(), &region)?,
+            agent,
             scheme: scheme.into(),
             host: host.into(),
             bucket: bucket.into(),
             prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
-            region: variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1".into()),
-            key_id,
-            secret,
-            token: variable(&["AWS_SESSION_TOKEN"]),
         })
     }
 
@@ -89,7 +85,7 @@ impl S3 {
     fn call(&self, call: &Call, expected: &[u16]) -> Result<Answer, Failed> {
         let mut pauses = PAUSES_MS.into_iter();
         loop {
-            let (exit, why) = match self.send(call) {
+            let (exit, why) = match self.send(call, self.signed(call)?) {
                 Ok(answer) => {
                     let [code, message] = ["Code", "Message"].map(|it| answer.texts(it).concat());
                     let is_expected = expected.contains(&answer.status) && code != "NoSuchBucket";
@@ -97,6 +93,7 @@ impl S3 {
                         _ if is_expected => return Ok(answer),
                         200..300 => return Ok(answer),
                         401 | 403 => Exit::Denied,
+                        400 if PASSING.contains(&&*code) => Exit::Unavailable,
                         408 | 409 | 429 | 500.. => Exit::Unavailable,
                         _ => Exit::Usage,
                     };
@@ -113,51 +110,31 @@ impl S3 {
         }
     }
 
-    fn send(&self, call: &Call) -> Result<Answer, ureq::Error> {
+    fn signed(&self, call: &Call) -> Result<Parts, Failed> {
         let key = call.name.map(|name| format!("/{}{name}", self.prefix)).unwrap_or_default();
         let path = format!("/{}{key}", self.bucket);
         let path = Vec::from_iter(path.split('/').map(escape)).join("/");
-        let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
-        let mut headers =
-            vec![("host", self.host.clone()), ("x-amz-content-sha256", sha256(call.body))];
-        headers.push(("x-amz-date", time.clone()));
-        headers.extend(self.token.clone().map(|token| ("x-amz-security-token", token)));
-        headers.push(("authorization", self.authorization(call, &path, &headers, &time)));
         let separator = if call.query.is_empty() { "" } else { "?" };
         let url = format!("{}://{}{path}{separator}{}", self.scheme, self.host, call.query);
-        let request = Request::builder().method(call.method).uri(url);
+        let request = Request::builder().method(call.method).uri(&url);
+        let request = request.header("x-amz-content-sha256", sha256(call.body));
+        // A bucket with Object Lock takes no upload without a checksum.
+        let checksum = || ("content-md5", base::base64::encode(&Md5::digest(call.body)));
+        let checksum = (call.method == "PUT").then(checksum);
         let request =
-            headers.iter().chain(&call.header).fold(request, |all, it| all.header(it.0, &it.1));
+            call.header.iter().chain(&checksum).fold(request, |all, it| all.header(it.0, &it.1));
+        let invalid = |why| Failed::new(Exit::Usage, format!("{url} is no valid address: {why}"));
+        let (mut head, ()) = request.body(()).map_err(invalid)?.into_parts();
+        self.signer.sign(&mut head).map(|()| head)
+    }
+
+    fn send(&self, call: &Call, head: Parts) -> Result<Answer, ureq::Error> {
         let mut response = match call.method {
-            "PUT" => self.agent.run(request.body(call.body)?)?,
-            _ => self.agent.run(request.body(())?)?,
+            "PUT" => self.agent.run(Request::from_parts(head, call.body))?,
+            _ => self.agent.run(Request::from_parts(head, ()))?,
         };
         let body = response.body_mut().with_config().limit(u32::MAX.into()).read_to_vec()?;
         Ok(Answer { status: response.status().as_u16(), body })
-    }
-
-    /// The headers must be in the order of their names, with the body's hash in second place.
-    fn authorization(
-        &self,
-        call: &Call,
-        path: &str,
-        headers: &[(&str, String)],
-        time: &str,
-    ) -> String {
-        let lines = String::from_iter(headers.iter().map(|(name, it)| format!("{name}:{it}\n")));
-        let names = Vec::from_iter(headers.iter().map(|header| header.0)).join(";");
-        let canonical = [call.method, path, &call.query, &lines, &names, &headers[1].1].join("\n");
-        let scope = format!("{}/{}/s3/aws4_request", &time[..8], self.region);
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", sha256(canonical.as_bytes()));
-        let sign = |key: Vec<u8>, part: &str| {
-            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
-        };
-        let secret = format!("AWS4{}", self.secret).into_bytes();
-        let signature = hex(&scope.split('/').chain([&text[..]]).fold(secret, sign));
-        format!(
-            "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
-            self.key_id
-        )
     }
 }
 
@@ -222,9 +199,9 @@ impl Answer {
 }
 
 /// It trusts the authorities in `AWS_CA_BUNDLE`, or else those of the system.
-fn agent(has_tls: bool) -> Result<Agent, Failed> {
+fn agent() -> Result<Agent, Failed> {
     let file = variable(&["AWS_CA_BUNDLE"]).map(PathBuf::from);
-    let file = file.or_else(|| openssl_probe::probe().cert_file).filter(|_| has_tls);
+    let file = file.or_else(|| openssl_probe::probe().cert_file);
     let read =
         |file: PathBuf| std::fs::read(&file).map_err(|why| Failed::file("read", &file, &why));
     let pem = file.map(read).transpose()?.unwrap_or_default();
@@ -244,12 +221,4 @@ fn agent(has_tls: bool) -> Result<Agent, Failed> {
 /// A signature needs the dots as they are.
 fn escape(text: &str) -> String {
     kit::cli::escape(text).replace("%2E", ".")
-}
-
-fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

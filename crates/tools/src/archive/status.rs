@@ -6,7 +6,7 @@
 
 use super::{Forget, Run};
 use crate::backup::{buckets, now_ms};
-use client::{Client, Command};
+use client::{Client, Command, Options};
 use cmdline::Done;
 use kit::cli::report::{Exit, Failed, put};
 use serde_json::{Value, json};
@@ -71,13 +71,12 @@ impl Status {
     }
 }
 
-/// Deletes what the cluster knows of the archives at a location.
-pub fn forget(args: &Forget) -> Done {
-    let options = args.connect.options(0)?;
+/// The ids of the archives that the cluster knows at a location. There is at least one.
+pub fn ids_at(options: &Options, location: &str) -> Result<Vec<String>, Failed> {
     let all = buckets::system(&mut Client::new(options.clone()))?.unwrap_or_default();
-    let mut known = Vec::new();
+    let (mut known, mut ids) = (Vec::new(), Vec::new());
     if all.iter().any(|bucket| bucket.name == buckets::OWN) {
-        let mut client = buckets::open_own(&options)?;
+        let mut client = buckets::open_own(options)?;
         let mut call = |command: Command| client.call(&command).map_err(Failed::call);
         let keys = call(Command::read(["KEYS", "archiver/*"]))?;
         for key in keys.items().unwrap_or_default().iter().filter_map(client::Value::text) {
@@ -85,17 +84,26 @@ pub fn forget(args: &Forget) -> Done {
             let archiver: Value =
                 archiver.text().and_then(|it| it.parse().ok()).unwrap_or_default();
             known.extend(archiver["location"].as_str().map(str::to_owned));
-            if archiver["location"] == args.location {
-                let id = key.trim_start_matches("archiver/");
-                let keys =
-                    ["archiver", "progress", "damage", "last"].map(|it| format!("{it}/{id}"));
-                call(keys.iter().fold(Command::repeatable(["DEL"]), |all, key| all.word(key)))?;
+            if archiver["location"] == location {
+                ids.push(key.trim_start_matches("archiver/").to_owned());
             }
         }
     }
-    if !known.contains(&args.location) {
-        let failed = Failed::new(Exit::No, format!("no archive at {} is known", args.location));
+    if ids.is_empty() {
+        let failed = Failed::new(Exit::No, format!("no archive at {location} is known"));
         return Err(known.into_iter().fold(failed, |failed, it| failed.line("known", it)));
+    }
+    Ok(ids)
+}
+
+/// Deletes what the cluster knows of the archives at a location.
+pub fn forget(args: &Forget) -> Done {
+    let name = Some(wire::visitor::MAINTENANCE.into());
+    let options = Options { name, ..args.connect.options(0)? };
+    for id in ids_at(&options, &args.location)? {
+        let keys = ["archiver", "progress", "damage", "last"].map(|it| format!("{it}/{id}"));
+        let delete = keys.iter().fold(Command::repeatable(["DEL"]), |all, key| all.word(key));
+        buckets::open_own(&options)?.call(&delete).map_err(Failed::call)?;
     }
     put(&format!("the cluster has forgotten {}; its files are as they were", args.location))
 }

@@ -6,7 +6,7 @@ use super::location::{Directory, Location};
 use super::point::{self, FORMAT, Point};
 use super::s3::S3;
 use super::secret::Secret;
-use super::{LocationArgs, packs, show_time};
+use super::{LocationArgs, packs, pins, show_time};
 use kit::cli::report::{Exit, Failed, say};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -100,7 +100,7 @@ impl Archive {
 
     /// Creates the archive for a cluster, or checks that it is that cluster's. Returns its id.
     pub fn claim(&self, cluster: &str) -> Result<String, Failed> {
-        self.location.prepare(&[point::FOLDER, packs::FOLDER])?;
+        self.location.prepare(&[point::FOLDER, packs::FOLDER, pins::FOLDER])?;
         let (id, is_encrypted) = (uuid::Uuid::new_v4().to_string(), self.secret.is_some());
         let label =
             json!({"format": FORMAT, "id": id, "cluster": cluster, "encrypted": is_encrypted});
@@ -210,14 +210,17 @@ impl Archive {
         Ok(is_ours.then_some(file.len() as u64))
     }
 
-    /// Deletes the files that no restore to this time or a later one needs, and returns how many.
+    /// Deletes the files that no restore to this time or a later one needs, and no standby. Returns
+    /// how many.
     ///
     /// A point can only use the packs of the point before it, and its own. So a pack that is older
     /// than a checkpoint, and not in it, is used by no later point, whoever writes that.
     pub fn prune(&self, time_ms: u64) -> Result<usize, Failed> {
         let numbers = self.numbers()?;
         let Some(oldest) = self.search(numbers.clone(), time_ms)? else { return Ok(0) };
-        let State { point, catalog, .. } = match self.state(oldest.checkpoint) {
+        let pinned = self.pinned()?.filter(|pinned| numbers.contains(pinned));
+        let first = pinned.map_or(oldest.checkpoint, |pinned| pinned.min(oldest.checkpoint));
+        let State { point, catalog, .. } = match self.state(first) {
             Err(failed) if is_damage(&failed) => {
                 say(&format!("warning: {}; pruning waits for a later checkpoint", failed.what));
                 return Ok(0);

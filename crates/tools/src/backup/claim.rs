@@ -59,8 +59,7 @@ impl Claim {
         transact(&mut client, |txn| {
             // Otherwise an earlier attempt has succeeded.
             if txn.get(UNFINISHED)?.as_ref() == Some(&self.backup) {
-                self.bookkeeping.iter().for_each(|row| set(txn, row));
-                raise_fence(txn, self.whole, &self.bookkeeping)?;
+                store_bookkeeping(txn, self.whole, &self.bookkeeping)?;
                 txn.write(Command::write(["DEL", UNFINISHED]));
             }
             Ok(())
@@ -91,6 +90,16 @@ impl Claim {
         self.client = Some(client);
         Ok(())
     }
+}
+
+/// Stores the bookkeeping of a service that is stopped. The client has its first bucket selected.
+pub fn hand_over(client: &mut Client, whole: &Whole, bookkeeping: &[Row]) -> Result<(), Failed> {
+    transact(client, |txn| store_bookkeeping(txn, whole, bookkeeping))
+}
+
+fn store_bookkeeping(txn: &mut Transaction<'_>, whole: &Whole, rows: &[Row]) -> Result<(), Error> {
+    rows.iter().for_each(|row| set(txn, row));
+    raise_fence(txn, whole, rows).map(drop)
 }
 
 /// Returns whether the cluster had a row of the fence.

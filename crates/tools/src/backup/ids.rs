@@ -38,8 +38,20 @@ fn ids(client: &mut Client, name: &str) -> Result<Ids, Failed> {
     Ok(Ids::Snowflake { recipe, epoch: number(&supply, "epoch") as u32 })
 }
 
-/// Makes a namespace as it was.
+/// Makes a namespace as it was, and tells the user where its numbers go on.
 pub fn load(client: &mut Client, namespace: Namespace) -> Result<(), Failed> {
+    let name = namespace.name.clone();
+    if let Some(next) = make(client, namespace)? {
+        say(&format!(
+            "ids of `{name}` continue from {next}; if some were taken after the backup, skip \
+             them: ID.SKIP {name} NUMBER"
+        ));
+    }
+    Ok(())
+}
+
+/// Makes a namespace as it was. For one of ranges, it returns the next number.
+pub fn make(client: &mut Client, namespace: Namespace) -> Result<Option<i64>, Failed> {
     let name = namespace.name;
     let mut words = vec!["ID.CREATE".to_owned(), name.clone()];
     match &namespace.ids {
@@ -51,18 +63,13 @@ pub fn load(client: &mut Client, namespace: Namespace) -> Result<(), Failed> {
     }
     let created = client.call(&Command::repeatable(words));
     match (created, namespace.ids) {
-        (Ok(_), Ids::Snowflake { epoch, .. }) => raise(client, epoch),
+        (Ok(_), Ids::Snowflake { epoch, .. }) => raise(client, epoch).map(|()| None),
         // There may be one that began elsewhere: it goes on behind both.
         (Ok(_) | Err(Error::Refused { .. }), Ids::Ranges { next, .. }) => {
             let skip = ["ID.SKIP".to_owned(), name.clone(), next.to_string()];
             client.call(&Command::repeatable(skip)).map_err(Failed::call)?;
             let info = client.call(&Command::read(["ID.INFO", &name])).map_err(Failed::call)?;
-            let next = info.get("next").and_then(Value::integer).unwrap_or_default();
-            say(&format!(
-                "ids of `{name}` continue from {next}; if some were taken after the backup, skip \
-                 them: ID.SKIP {name} NUMBER"
-            ));
-            Ok(())
+            Ok(Some(info.get("next").and_then(Value::integer).unwrap_or_default()))
         }
         (Err(error), _) => {
             Err(Failed::call(error).line("about", format!("the namespace `{name}` of ids")))

@@ -93,8 +93,13 @@ impl Journal {
         self.send(&Command::repeatable(["DEL", &self.key]))
     }
 
+    /// Whether another restore has taken over.
+    pub fn is_taken(&self) -> bool {
+        self.lease.as_ref().is_some_and(Lease::is_taken)
+    }
+
     fn send(&mut self, command: &Command) -> Done {
-        if self.lease.as_ref().is_some_and(Lease::is_taken) {
+        if self.is_taken() {
             return Err(another_restore());
         }
         let Some(client) = &mut self.client else { return Ok(()) };

@@ -180,7 +180,7 @@ pub fn any(options: &Options) -> Result<bool, Failed> {
 }
 
 /// The client of a database or bucket.
-pub(super) fn client_of(writing: &mut Writing, database: u32) -> Result<&mut Client, Failed> {
+pub(crate) fn client_of(writing: &mut Writing, database: u32) -> Result<&mut Client, Failed> {
     if writing.client.as_ref().is_none_or(|(open, _)| *open != database) {
         let options = match u8::try_from(database).ok().filter(|database| *database < DATABASES) {
             Some(bucket) => Options { bucket, ..writing.options.clone() },

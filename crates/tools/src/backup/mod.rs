@@ -10,20 +10,20 @@ mod absent;
 mod batches;
 pub(crate) mod buckets;
 mod cipher;
-mod claim;
+pub(crate) mod claim;
 pub(crate) mod clock;
 mod concurrent;
 pub(crate) mod cut;
 pub(crate) mod file;
-mod functions;
+pub(crate) mod functions;
 pub(crate) mod hooks;
-mod ids;
+pub(crate) mod ids;
 pub(crate) mod journal;
 pub(crate) mod keys;
 mod leaderless;
 pub(crate) mod lease;
 mod leftovers;
-mod merge;
+pub(crate) mod merge;
 pub(crate) mod mirror;
 mod once;
 mod only;
@@ -31,18 +31,18 @@ mod only_keys;
 mod paused;
 mod remainder;
 mod restore;
-mod resume;
+pub(crate) mod resume;
 pub(crate) mod rows;
 pub(crate) mod secrets;
-mod settings;
-mod sliced;
+pub(crate) mod settings;
+pub(crate) mod sliced;
 mod snapshot;
 pub(crate) mod snapshot_read;
 pub(crate) mod target;
 pub(crate) mod tree;
-mod tree_restore;
+pub(crate) mod tree_restore;
 mod tree_stats;
-mod users;
+pub(crate) mod users;
 
 use crate::archive::secret::Secret;
 pub(crate) use claim::transact;
@@ -70,7 +70,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The least time that a request gets. An election may take its time; a backup need not end for it.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Save the whole cluster to a file: databases, buckets, services, ids, users and the tree
 ///
@@ -148,6 +148,11 @@ impl ConnectArgs {
         Ok(Options { timeout: options.timeout.max(PATIENCE), ..options })
     }
 
+    /// The same for a command that may also save a closed cluster.
+    pub fn reading_options(&self) -> Result<Options, Failed> {
+        Ok(Options { name: Some(wire::visitor::MAINTENANCE.into()), ..self.options()? })
+    }
+
     /// The flags with which another command reaches the same cluster.
     pub fn flags(&self) -> String {
         self.connect.flags()
@@ -214,7 +219,8 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
         return Err(Failed::new(Exit::Usage, "the key file is mostly white space")
             .help("make one: openssl rand -hex 32 > FILE"));
     }
-    let options = args.connect.options()?;
+    let options = args.connect.reading_options()?;
+    crate::archive::standby::refuse_standby(&options)?;
     let mut client = Client::new(options.clone());
     let (began_ms, head) = (now_ms(), head(&mut client)?);
     let conclude = |saved: keys::Saved| saved.whole().map(|()| note_time(&options, began_ms));

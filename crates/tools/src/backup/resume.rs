@@ -8,7 +8,7 @@ use client::{Client, Command, Options, Value};
 use cmdline::Done;
 use cmdline::connect::Connect;
 use kit::cli::report::{Exit, Failed, put};
-use kit::paused::{BUCKET, PREFIX, name_in};
+use kit::paused::{BUCKET, PREFIX, RESUME, name_in};
 
 /// How many marks one request has.
 const BATCH: usize = 500;
@@ -41,7 +41,7 @@ pub fn resume(args: &Resume) -> Done {
 }
 
 /// Marks the work that some rows of a bucket set off. The rows must be stored afterwards.
-pub(super) fn pause(options: &Options, hooks: &Hooks, bucket: &str, rows: &[Key]) -> Done {
+pub(crate) fn pause(options: &Options, hooks: &Hooks, bucket: &str, rows: &[Key]) -> Done {
     let mut sets = Vec::new();
     for work in hooks.paused_in(bucket) {
         let pieces = rows.iter().filter_map(|row| (work.piece)(&row.key, &row.value));
@@ -60,8 +60,17 @@ pub(super) fn pause(options: &Options, hooks: &Hooks, bucket: &str, rows: &[Key]
     Ok(())
 }
 
+/// The lines that tell the user what is paused, given the flags that reach the cluster.
+pub(crate) fn advice(options: &Options, flags: &str) -> Result<Vec<String>, Failed> {
+    let mut lines = Vec::from_iter(paused(options)?.iter().map(|what| format!("paused: {what}")));
+    if !lines.is_empty() {
+        lines.push(format!("once the original cluster is out of use, run: {RESUME}{flags}"));
+    }
+    Ok(lines)
+}
+
 /// Says what is paused, with one text for each kind of work.
-pub(super) fn paused(options: &Options) -> Result<Vec<String>, Failed> {
+fn paused(options: &Options) -> Result<Vec<String>, Failed> {
     Marks::read(options)?.map_or(Ok(Vec::new()), |mut marks| marks.kinds())
 }
 

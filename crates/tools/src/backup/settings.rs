@@ -127,7 +127,7 @@ pub(super) fn in_use(options: &Options) -> Result<BTreeSet<String>, Failed> {
 }
 
 /// Restores settings. A merge passes what was [`in_use`] before it.
-pub(super) fn load(
+pub(crate) fn load(
     client: &mut Client,
     saved: &Settings,
     merged: Option<&BTreeSet<String>>,

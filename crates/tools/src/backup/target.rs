@@ -21,7 +21,6 @@ use cmdline::progress::Progress;
 use cmdline::session::Session;
 use kit::backup::Rows;
 use kit::cli::report::{Exit, Failed, print, say};
-use kit::paused::RESUME;
 use kit::restore::{Link, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,6 +86,8 @@ pub enum Origin {
     File,
     /// A point of an archive, which cannot be merged.
     Archive,
+    /// The same for a standby.
+    Standby,
 }
 
 impl Origin {
@@ -95,6 +96,7 @@ impl Origin {
         match self {
             Origin::File => for_file,
             Origin::Archive => "restore into a new cluster, or bring one thing back with --only",
+            Origin::Standby => "a standby must be a new cluster",
         }
     }
 }
@@ -307,7 +309,7 @@ impl<'a> Target<'a> {
         refused.0.extend(self.begun.failures());
         let missing = std::mem::take(&mut self.missing);
         // The restored users may take the right to read this away.
-        let paused = resume::paused(&self.writing.options)?;
+        let paused = resume::advice(&self.writing.options, &contents.flags)?;
         self.finish(source, &users)?;
         missing.iter().for_each(Missing::wait_for_caches);
         if contents.is_temporary {
@@ -315,13 +317,7 @@ impl<'a> Target<'a> {
         } else {
             progress.finish()
         }
-        if !paused.is_empty() {
-            paused.iter().for_each(|what| say(&format!("paused: {what}")));
-            say(&format!(
-                "once the original cluster is out of use, run: {RESUME}{}",
-                contents.flags
-            ));
-        }
+        paused.iter().for_each(|line| say(line));
         refused.report()
     }
 
@@ -510,7 +506,7 @@ impl Drop for Refusals {
     }
 }
 
-fn check_empty(options: &Options, tree: Option<&mut TreeClient>, origin: Origin) -> Done {
+pub fn check_empty(options: &Options, tree: Option<&mut TreeClient>, origin: Origin) -> Done {
     let nodes = tree.map(tree::any).transpose()?.unwrap_or_default();
     if !nodes && !keys::any(options)? {
         return Ok(());

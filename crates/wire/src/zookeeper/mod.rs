@@ -60,6 +60,8 @@ pub mod op {
     /// Underpin's own: what ends a node, which no stat shows. The request has the path. The answer
     /// has the mode that creates such a node (0, 1, 4 or 5), and its TTL in milliseconds or -1.
     pub const LIFETIME: i32 = 0x7570_0002;
+    /// Underpin's own, for the promotion of a standby: all later zxids are above the one in the request.
+    pub const RAISE_ZXID: i32 = 0x7570_0003;
 
     /// What ZooKeeper's documentation calls it.
     pub fn name(code: i32) -> &'static str {

@@ -52,7 +52,7 @@ spec:
             {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" "AWS_REGION" }}
             - name: {{ . }}
               valueFrom:
-                secretKeyRef: { name: {{ $secret }}, key: {{ . }}, optional: {{ eq . "AWS_REGION" }} }
+                secretKeyRef: { name: {{ $secret }}, key: {{ . }}, optional: true }
             {{- end }}
             {{- end }}
           ports:

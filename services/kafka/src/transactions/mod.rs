@@ -76,7 +76,7 @@ impl Transactions {
 
     /// An id that no producer has had.
     pub async fn new_producer(&self) -> Result<Identity, Code> {
-        Ok(Identity { id: self.db().add(&KAFKA, "producer_ids", 1).await?, epoch: 0 })
+        Ok(Identity { id: self.db().add(&KAFKA, crate::stored::PRODUCER_IDS, 1).await?, epoch: 0 })
     }
 
     /// Gives a transactional id's producer a new epoch, after aborting its open transaction. A

@@ -39,12 +39,12 @@ pub struct Export {
 
 /// What a point of an archive has of a partition.
 #[derive(Clone, Debug, Default)]
-struct Note {
+pub struct Note {
     topic: String,
     /// The partition's first offset.
-    start: u64,
+    pub start: u64,
     /// The offset behind the settled pages.
-    settled: u64,
+    pub settled: u64,
     /// The size of all batches that were ever settled.
     bytes: u64,
     /// When a compacted partition was last read, by the cluster's clock.
@@ -297,7 +297,7 @@ impl Note {
     }
 
     /// A later version may add fields.
-    fn decode(note: &[u8]) -> Result<Note, DecodeError> {
+    pub fn decode(note: &[u8]) -> Result<Note, DecodeError> {
         let mut from = Reader::new(Bytes::copy_from_slice(note));
         let topic = crate::catalog::text(&mut from)?;
         let (start, settled) = (from.varint()?, from.varint()?);

@@ -129,7 +129,8 @@ impl Session for Node {
             let context = kit::testing::context(&SERVICE, self.topics.database().clone());
             let mut request = request.map(axum::body::Body::from);
             request.extensions_mut().insert(kit::testing::connection());
-            let response = crate::http::routes(&context, &self.topics).call(request).await;
+            let routes = crate::http::routes(&context, &self.topics);
+            let response = routes.merge(crate::http::maintenance(&context)).call(request).await;
             let (head, body) = response.unwrap().into_parts();
             Ok(Response::from_parts(head, axum::body::to_bytes(body, usize::MAX).await.unwrap()))
         })

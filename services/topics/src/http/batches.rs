@@ -18,7 +18,7 @@ use base::base64;
 use bytes::Bytes;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use handle::db::log::{Append, Bounds, Content, LogError, Read, Records, Rejection};
+use handle::db::log::{Append, Bounds, Content, Log, LogError, Read, Records, Rejection};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -41,23 +41,32 @@ pub(super) struct From {
 
 /// What an export returns and an import takes.
 #[derive(Deserialize)]
-struct Page {
+pub(super) struct Page {
     /// The topic's id.
-    id: String,
+    pub id: String,
     /// Each batch's offset, and its bytes in base64.
     batches: Vec<(u64, String)>,
     /// The partition's first offset.
-    start: u64,
+    pub start: u64,
     /// The offset behind this page.
-    next: u64,
+    pub next: u64,
 }
 
 /// A checked batch of a page.
-struct Incoming {
-    offset: u64,
+pub(super) struct Incoming {
+    pub offset: u64,
     batch: Batch,
     /// The number of offsets that it takes.
     count: u32,
+}
+
+impl Page {
+    pub fn check(&self) -> Result<Vec<Incoming>, Failure> {
+        let check = |(offset, text): &(u64, String)| {
+            exported(text).map(|(batch, count)| Incoming { offset: *offset, batch, count })
+        };
+        self.batches.iter().map(check).collect()
+    }
 }
 
 impl Incoming {
@@ -198,10 +207,10 @@ pub(super) async fn import(
     let partition = session.partition(&MANAGE, &name, index).await?;
     let (page, log): (Page, _) = (parse(body).await?, partition.log());
     super::check_id(&partition, &page.id)?;
-    let check = |(offset, text): &(u64, String)| {
-        exported(text).map(|(batch, count)| Incoming { offset: *offset, batch, count })
-    };
-    let batches = page.batches.iter().map(check).collect::<Result<Vec<_>, _>>()?;
+    let batches = page.check()?;
+    let latest_ms = batches.iter().map(|it| it.batch.max_timestamp_ms()).max().unwrap_or(0);
+    let now_ms = session.topics.now_ms().await? as i64;
+    timestamps::retain(&session.topics, partition.topic(), latest_ms, now_ms).await?;
     let mut own = OwnRecords::open(&session.topics, &partition).await?;
     let Bounds { start, mut end, bytes, .. } = own.bounds;
     // The partition may have older records than the backup, and keeps them. One that stores
@@ -231,7 +240,7 @@ pub(super) async fn import(
             if first.offset > end {
                 log.skip_to(first.offset).await?;
             }
-            let placed = append_consecutive(&session.topics, &partition, rest).await?;
+            let placed = append_consecutive(log, rest).await?;
             if let Some(last) = rest[..placed].last() {
                 (end, appended, rest) = (last.end(), appended + placed, &rest[placed..]);
                 continue;
@@ -262,17 +271,11 @@ pub(super) async fn import(
 /// Sends the first batches that follow each other without a gap, all at once, so that they share
 /// their syncs. The log refuses each that arrives out of turn. Returns how many of them it has taken
 /// before the first refusal.
-async fn append_consecutive(
-    topics: &Topics,
-    to: &Partition,
-    batches: &[Incoming],
-) -> Result<usize, Failure> {
+pub(super) async fn append_consecutive(log: &Log, batches: &[Incoming]) -> Result<usize, Failure> {
     let batches = &batches[..batches.len().min(APPENDS_AT_ONCE)];
     let run = batches.chunk_by(|one, next| one.end() == next.offset).next().unwrap_or_default();
-    let latest_ms = run.iter().map(|it| it.batch.max_timestamp_ms()).max().unwrap_or(0);
-    timestamps::retain(topics, to.topic(), latest_ms, topics.now_ms().await? as i64).await?;
     let appends: FuturesOrdered<_> =
-        run.iter().map(|it| to.log().append_at(it.offset, it.to_append())).collect();
+        run.iter().map(|it| log.append_at(it.offset, it.to_append())).collect();
     let mut placed = 0;
     for (at, answer) in appends.collect::<Vec<_>>().await.into_iter().enumerate() {
         match answer {

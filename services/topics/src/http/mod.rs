@@ -7,6 +7,7 @@
 //! | `activity` | the sizes and rates of topics, and the lag of groups over time |
 //! | `outbox` | the messages of the outbox relay |
 //! | `batches` | a partition's batches with their offsets, for backups |
+//! | `copies` | the logs of a standby |
 //! | `senders` | how far the messages of SQL and the rounds of senders have got, for backups |
 //! | `purges` | deleted topics that a restore is about to bring back |
 //! | `imported` | `…/imported-batches`: another cluster's records, for `underpin import` |
@@ -15,6 +16,7 @@
 mod activity;
 mod batches;
 mod catalog;
+mod copies;
 mod groups;
 mod imported;
 mod outbox;
@@ -75,17 +77,8 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         .route("/v1/topics/{topic}/name", post(catalog::publish))
         .route("/v1/topics/{topic}/records", post(records::produce))
         .route("/v1/topics/{topic}/partitions/{partition}/records", get(records::read))
-        .route(
-            "/v1/topics/{topic}/partitions/{partition}/batches",
-            get(batches::export).post(batches::import),
-        )
-        .route(
-            "/v1/topics/{topic}/partitions/{partition}/sql-messages",
-            get(senders::have_arrived).post(senders::skip_deleted),
-        )
-        .route("/v1/topics/{topic}/partitions/{partition}/rounds", post(senders::note_round))
+        .route("/v1/topics/{topic}/partitions/{partition}/batches", post(batches::import))
         .route("/v1/topics/{topic}/outbox", post(outbox::deliver))
-        .route("/v1/partition-bounds", get(batches::bounds))
         .route("/v1/consumer-groups", get(groups::list))
         .route("/v1/consumer-groups/{group}", get(groups::show).delete(groups::delete))
         .route("/v1/consumer-groups/{group}/lag", get(activity::lag))
@@ -93,6 +86,22 @@ pub fn routes(context: &Context, topics: &Topics) -> Router {
         .route("/v1/topics/{topic}/partitions/{partition}/imported-batches", post(imported::store))
         .route("/v1/consumer-groups/{group}/imported-offsets", post(groups::import))
         .with_state(Node { context: context.clone(), topics: topics.clone() })
+}
+
+/// Those with which a closed cluster is saved or filled.
+pub fn maintenance(context: &Context) -> Router {
+    let context = context.for_maintenance();
+    Router::new()
+        .route("/v1/topics/{topic}/partitions/{partition}/batches", get(batches::export))
+        .route(
+            "/v1/topics/{topic}/partitions/{partition}/sql-messages",
+            get(senders::have_arrived).post(senders::skip_deleted),
+        )
+        .route("/v1/topics/{topic}/partitions/{partition}/rounds", post(senders::note_round))
+        .route("/v1/partition-bounds", get(batches::bounds))
+        .route("/v1/topic-copies/{partition}", post(copies::store))
+        .route("/v1/topic-copies", axum::routing::delete(copies::remove))
+        .with_state(Node { topics: Topics::new(context.database()), context })
 }
 
 impl FromRequestParts<Node> for Session {
@@ -139,6 +148,11 @@ async fn parse<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
 fn check_id(partition: &Partition, id: &str) -> Result<(), Error> {
     let crate::Topic { id: own, name, .. } = &**partition.topic();
     if id == format!("{own:032x}") { Ok(()) } else { Err(Error::NoSuchTopic(name.clone())) }
+}
+
+fn parse_id(id: &str) -> Result<u128, Failure> {
+    let why = |_| invalid(format!("{id:?} is not a topic's id: use 32 hexadecimal digits"));
+    u128::from_str_radix(id, 16).map_err(why)
 }
 
 fn invalid(message: impl Into<String>) -> Failure {

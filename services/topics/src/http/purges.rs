@@ -1,6 +1,6 @@
 //! [Purges](crate::purge) deleted topics that a restore is about to bring back.
 
-use super::{Answer, Failure, Session, invalid, parse};
+use super::{Answer, Failure, Session, invalid, parse, parse_id};
 use crate::permissions::MANAGE;
 use crate::{Error, purge};
 use axum::Json;
@@ -24,11 +24,8 @@ pub(super) async fn run(session: Session, body: Body) -> Answer {
     if ids.len() > purge::IDS_MAX {
         return Err(invalid(format!("got {} ids, expected at most {}", ids.len(), purge::IDS_MAX)));
     }
-    let read = |id: &String| {
-        let why = |_| invalid(format!("{id:?} is not a topic's id: use 32 hexadecimal digits"));
-        u128::from_str_radix(id, 16).map_err(why)
-    };
-    let ids = Vec::from_iter(ids.iter().map(read).collect::<Result<BTreeSet<_>, _>>()?);
+    let ids: BTreeSet<_> = ids.iter().map(|id| parse_id(id)).collect::<Result<_, _>>()?;
+    let ids = Vec::from_iter(ids);
     match purge::before_restore(&session.topics, &ids).await {
         Err(Error::Failed(db::Error::Conflict)) => {
             let why = "another purge or a restore has overtaken this one";

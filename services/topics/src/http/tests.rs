@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use tower_service::Service;
 
 fn router(topics: &Topics) -> Router {
-    super::routes(&kit::testing::context(&SERVICE, topics.database().clone()), topics)
+    let context = kit::testing::context(&SERVICE, topics.database().clone());
+    super::routes(&context, topics).merge(super::maintenance(&context))
 }
 
 async fn call(router: &mut Router, method: &str, target: &str, body: Value) -> (u16, Value) {

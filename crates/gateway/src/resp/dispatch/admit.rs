@@ -1,5 +1,5 @@
 //! The checks that every command must pass before it is queued or executed: arity, login,
-//! permissions and key sizes.
+//! permissions, whether the cluster is closed, and key sizes.
 
 use crate::resp::commands::pubsub;
 use crate::resp::conn::Conn;
@@ -9,6 +9,8 @@ use crate::resp::server::{access, sentinel_access};
 use crate::resp::table::{self, Spec};
 use base::key::KEY_BYTES_MAX;
 use base::{Bytes, Time};
+use state::keyspace::spec::{ADMIN, Group};
+use wire::visitor::{FOLLOWER, MAINTENANCE};
 
 /// Whether a command can be queued or executed at all.
 pub fn admit(
@@ -35,6 +37,9 @@ pub fn admit(
         server.denied(conn, now, &denied);
         return Err(errors::refusal(&denied));
     }
+    if server.options.policy.is_closed() || conn.state.name == FOLLOWER {
+        check_closed(conn, server, spec)?;
+    }
     if spec.name == "publish" {
         state::redis::check_channel(&args[1])?;
     }
@@ -49,5 +54,23 @@ pub fn admit(
     match spec.keys_of(args).find(|key| key.len() > KEY_BYTES_MAX) {
         Some(key) => Err(errors::too_large("key", key.len() as u64, KEY_BYTES_MAX as u64)),
         None => Ok(()),
+    }
+}
+
+/// A closed cluster gives its data only to the commands that maintain it.
+#[cold]
+fn check_closed(conn: &Conn, server: &Server, spec: &Spec) -> Result<(), CommandError> {
+    let uses_data = spec.has(table::READ | table::WRITE | table::PUBSUB)
+        || spec.group == Group::Scripting
+        || spec.name == "exec";
+    let is_tool = conn.state.name == FOLLOWER || conn.state.name == MAINTENANCE;
+    if !uses_data || spec.has(ADMIN) {
+        Ok(())
+    } else if !server.options.policy.is_closed() {
+        Err("STANDBY this cluster is no standby any more".into())
+    } else if is_tool && access::manages_users(conn, server) {
+        Ok(())
+    } else {
+        Err("STANDBY this cluster is a standby or has been replaced by one; use the primary".into())
     }
 }

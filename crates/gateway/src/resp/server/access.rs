@@ -74,11 +74,12 @@ pub fn is_deleted(conn: &Conn, server: &Server) -> bool {
 /// Whether this is UNDERPIN.USERS from a user who must not see verifiers and access keys. Whoever
 /// may run ACL SETUSER could give itself any of them anyway.
 pub fn hides_secrets(conn: &Conn, server: &Server, spec: &Spec) -> bool {
-    let manages_users = || {
-        let args = ["ACL", "SETUSER", "default"].map(Bytes::from);
-        table::find(&args).is_ok_and(|set| may(conn, server, set, &args).is_ok())
-    };
-    spec.name == "underpin.users" && !manages_users()
+    spec.name == "underpin.users" && !manages_users(conn, server)
+}
+
+pub fn manages_users(conn: &Conn, server: &Server) -> bool {
+    let args = ["ACL", "SETUSER", "default"].map(Bytes::from);
+    table::find(&args).is_ok_and(|set| may(conn, server, set, &args).is_ok())
 }
 
 /// The answer to such a request.

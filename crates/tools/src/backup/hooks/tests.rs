@@ -18,8 +18,30 @@ const PHOTOS: Backup = Backup {
     describe_series: |_, _| String::new(),
     size_label: None,
     restorer: || unreachable!("these tests restore no backup"),
+    follower: &Unfollowed,
 };
 const NOTES: Backup = Backup { flag: "without-notes", block_kind: 30, buckets: &[], ..PHOTOS };
+
+#[derive(Debug)]
+struct Unfollowed;
+
+impl kit::backup::Follower for Unfollowed {
+    fn store(&self, _: &dyn Session, _: base::Bytes) -> Result<(), Failed> {
+        unreachable!("these tests have no standby")
+    }
+
+    fn start(&self, _: &[u8]) -> u64 {
+        0
+    }
+
+    fn unit<'a>(&self, series: &'a [u8]) -> &'a [u8] {
+        series
+    }
+
+    fn remove(&self, _: &dyn Session, _: Option<&[base::Bytes]>) -> Result<(), Failed> {
+        unreachable!("these tests have no standby")
+    }
+}
 
 fn hooks(backups: &[&'static Backup], flags: &[&str]) -> Hooks {
     let service = |backup: &&'static Backup| Service { backup: Some(*backup), ..Service::EMPTY };
