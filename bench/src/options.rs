@@ -45,8 +45,8 @@ kv measures a cluster of three underpin servers, each syncing before it acknowle
 Subjects take turns, A B B A …; each turn starts fresh servers and runs every case: every workload
 with every one of the numbers in the lists. Results go to bench/results/NAME/.
 
-  --peers LIST        of redis, redis-everysec, etcd, zookeeper, nats, nats-always, echo; or none
-                                                                        [redis]
+  --peers LIST        of redis, redis-everysec, valkey-waitaof, etcd, zookeeper, nats, nats-always,
+                      echo; or none                                     [redis]
   --suite NAME        goals, tree, grpc, ycsb or curves: cases of that name, instead of those below
   --parts LIST        of a suite only these: speed, memory, connections, values, tree     [all]
   --workloads LIST    of set, get, mixed (half each), mostly-get (one set in ten), create, ycsb-a

@@ -160,7 +160,7 @@ fn asked_for(subject: Subject, case: &Case) -> bool {
     let (piped, open) = (case.pipeline == 16, case.pace == Pace::Half);
     match subject {
         Subject::Underpin => true,
-        Subject::Redis | Subject::RedisEverysec | Subject::Echo => !open,
+        Subject::Redis | Subject::RedisEverysec | Subject::ValkeyWaitaof | Subject::Echo => !open,
         Subject::Etcd | Subject::UnderpinGrpc => !piped,
         Subject::ZooKeeper | Subject::UnderpinTree => !piped && case.workload == Workload::Set,
         Subject::Nats | Subject::NatsAlways => !piped && !open,

@@ -5,6 +5,7 @@ use crate::echo::Echo;
 use crate::machine::said;
 use crate::servers::etcd::{self, Etcd};
 use crate::servers::nats::{self, Nats};
+use crate::servers::valkey;
 use crate::servers::zookeeper::{self, SAMPLE, ZooKeeper};
 use crate::wire::Protocol;
 use std::net::SocketAddr;
@@ -26,6 +27,8 @@ pub enum Subject {
     Redis,
     /// One Redis that syncs every second: weaker.
     RedisEverysec,
+    /// A Valkey primary and two replicas, whose clients wait until two have synced each write.
+    ValkeyWaitaof,
     /// Three etcd servers; as Underpin.
     Etcd,
     /// Three ZooKeeper servers; as Underpin, but reads may be old.
@@ -40,12 +43,13 @@ pub enum Subject {
 
 impl Subject {
     /// All of them.
-    pub const ALL: [Subject; 10] = [
+    pub const ALL: [Subject; 11] = [
         Subject::Underpin,
         Subject::UnderpinTree,
         Subject::UnderpinGrpc,
         Subject::Redis,
         Subject::RedisEverysec,
+        Subject::ValkeyWaitaof,
         Subject::Etcd,
         Subject::ZooKeeper,
         Subject::Nats,
@@ -61,6 +65,7 @@ impl Subject {
             Subject::UnderpinGrpc => "underpin-grpc",
             Subject::Redis => "redis",
             Subject::RedisEverysec => "redis-everysec",
+            Subject::ValkeyWaitaof => "valkey-waitaof",
             Subject::Etcd => "etcd",
             Subject::ZooKeeper => "zookeeper",
             Subject::Nats => "nats",
@@ -103,6 +108,12 @@ impl Subject {
                  a second of acknowledged writes is lost when power fails",
                 redis()
             ),
+            Subject::ValkeyWaitaof => format!(
+                "Valkey {}, a primary and 2 replicas, appendonly yes, appendfsync always, save \"\": \
+                 each SET is sent with WAITAOF 1 1 0, so it is synced on two servers before it \
+                 counts; all clients use the primary",
+                valkey::PROGRAM.1
+            ),
             Subject::Etcd => {
                 let version =
                     said("etcd", &["--version"]).lines().next().unwrap_or_default().to_owned();
@@ -139,6 +150,7 @@ impl Subject {
             Subject::Underpin | Subject::Redis | Subject::RedisEverysec | Subject::Echo => {
                 Protocol::Resp
             }
+            Subject::ValkeyWaitaof => Protocol::RespWaitaof,
             Subject::Etcd => Protocol::Etcd,
             Subject::UnderpinGrpc => Protocol::Grpc,
             Subject::ZooKeeper | Subject::UnderpinTree => Protocol::ZooKeeper,
@@ -156,25 +168,30 @@ impl Subject {
         }
         match self {
             Subject::Etcd => true,
-            Subject::Underpin | Subject::UnderpinGrpc | Subject::Redis | Subject::RedisEverysec => {
-                workload != Workload::YcsbE
-            }
+            Subject::Underpin
+            | Subject::UnderpinGrpc
+            | Subject::Redis
+            | Subject::RedisEverysec
+            | Subject::ValkeyWaitaof => workload != Workload::YcsbE,
             Subject::ZooKeeper | Subject::UnderpinTree => !workload.is_ycsb(),
             Subject::Echo => !workload.is_ycsb(),
             Subject::Nats | Subject::NatsAlways => workload == Workload::Set,
         }
     }
 
-    /// Whether it is more than one server, so that clients may be at the leader or spread.
+    /// Whether more than one server takes requests, so that clients may be at the leader or spread.
     pub fn is_cluster(self) -> bool {
-        !matches!(self, Subject::Redis | Subject::RedisEverysec | Subject::Echo)
+        !matches!(
+            self,
+            Subject::Redis | Subject::RedisEverysec | Subject::ValkeyWaitaof | Subject::Echo
+        )
     }
 
     /// Starts it with nothing in it. `value` is the size of values to come.
     pub fn start(self, value: usize) -> Running {
         let redis = |sync| {
             let redis = Redis::start(&["--appendonly", "yes", "--appendfsync", sync]);
-            Running::Redis(redis)
+            Running::Redis(vec![redis])
         };
         match self {
             Subject::Underpin => Running::Underpin(Servers::start(3)),
@@ -185,6 +202,7 @@ impl Subject {
             }
             Subject::Redis => redis("always"),
             Subject::RedisEverysec => redis("everysec"),
+            Subject::ValkeyWaitaof => Running::Redis(valkey::start_replicated()),
             Subject::Etcd => Running::Etcd(Etcd::start(&[])),
             Subject::ZooKeeper => Running::ZooKeeper(ZooKeeper::start(&zookeeper::SAMPLE)),
             Subject::Nats => Running::Nats(Nats::start(false)),
@@ -202,8 +220,8 @@ pub enum Running {
     UnderpinTree(Servers),
     /// The same, with their gRPC addresses.
     UnderpinGrpc(Servers, Vec<SocketAddr>),
-    /// One.
-    Redis(Redis),
+    /// A primary, followed by its replicas.
+    Redis(Vec<Redis>),
     /// Three servers.
     Etcd(Etcd),
     /// Three servers.
@@ -229,7 +247,7 @@ impl Running {
             Running::Underpin(servers) => servers.addresses(),
             Running::UnderpinTree(servers) => (0..3).map(|node| servers.zookeeper(node)).collect(),
             Running::UnderpinGrpc(_, addresses) => addresses.clone(),
-            Running::Redis(redis) => vec![redis.address],
+            Running::Redis(servers) => vec![servers[0].address],
             Running::Etcd(etcd) => etcd.addresses(),
             Running::ZooKeeper(zookeeper) => zookeeper.addresses(),
             Running::Nats(nats) => nats.addresses(),
@@ -245,7 +263,7 @@ impl Running {
             | Running::UnderpinGrpc(servers, _) => {
                 (0..3).filter_map(|node| Some(servers.process(node)?.id())).collect()
             }
-            Running::Redis(redis) => vec![redis.process.id()],
+            Running::Redis(servers) => servers.iter().map(|it| it.process.id()).collect(),
             Running::Etcd(etcd) => etcd.processes(),
             Running::ZooKeeper(zookeeper) => zookeeper.processes(),
             Running::Nats(nats) => nats.processes(),

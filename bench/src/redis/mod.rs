@@ -13,6 +13,7 @@ mod threads;
 use crate::options::Redis as Options;
 use crate::progress::Progress;
 use crate::run;
+use crate::servers::valkey;
 use cases::Case;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +22,7 @@ use std::process::Command;
 use std::time::Duration;
 use std::{fs, io, thread};
 use underpin_e2e::cluster::{self, Cluster, Servers};
-use underpin_e2e::redis::{Redis, conda_path, from_conda};
+use underpin_e2e::redis::{Redis, conda_path};
 use underpin_e2e::wait;
 
 /// Connections of redis-benchmark.
@@ -30,8 +31,6 @@ pub const CONNECTIONS: usize = 64;
 const PIPELINES: [usize; 2] = [1, 16];
 /// Requests of the single client whose latency is measured.
 const SINGLE_REQUESTS: usize = 2_000;
-/// The program and the version of Valkey.
-const VALKEY: (&str, &str) = ("valkey-server", "9.1");
 /// A node's disk reserve is complete when it has not grown for this long; it grows every 20 ms.
 const RESERVE_QUIET: Duration = Duration::from_millis(500);
 /// The commands that are also sent to the leader of three nodes.
@@ -121,7 +120,7 @@ fn measure(server: &Server, case: &Case, options: &Options) -> io::Result<Vec<(R
 /// Whether Valkey is installed, or can be.
 fn has_valkey() -> bool {
     let has_micromamba = || Command::new("micromamba").arg("--version").output().is_ok();
-    conda_path(VALKEY.0, VALKEY.1).exists() || has_micromamba()
+    conda_path(valkey::PROGRAM.0, valkey::PROGRAM.1).exists() || has_micromamba()
 }
 
 /// Waits until new nodes have written their disk reserves, which would compete with the log's syncs.
@@ -151,10 +150,7 @@ impl Server {
             Subject::Underpin => Server::Underpin(settled(Servers::start(1))),
             Subject::ThreeNodes => Server::Underpin(settled(Servers::start(3))),
             Subject::Redis => Server::Redis(Redis::start(&syncing)),
-            Subject::Valkey => {
-                let program = from_conda(VALKEY.0, VALKEY.1);
-                Server::Redis(Redis::start_program(program, &syncing, BTreeMap::new()))
-            }
+            Subject::Valkey => Server::Redis(valkey::start(&[])),
         }
     }
 

@@ -8,6 +8,7 @@ pub mod galera;
 pub mod kvrocks;
 pub mod minio;
 pub mod nats;
+pub mod valkey;
 pub mod zookeeper;
 
 use std::net::SocketAddr;

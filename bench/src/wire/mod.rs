@@ -64,6 +64,8 @@ pub enum Protocol {
     Resp,
     /// The same on connections that say this first, a command a line.
     RespAfter(&'static str),
+    /// The same with `WAITAOF` behind each write.
+    RespWaitaof,
     /// ZooKeeper's.
     ZooKeeper,
     /// NATS', publishing to a stream.
@@ -80,6 +82,7 @@ impl Protocol {
         match self {
             Protocol::Resp => Box::new(resp::Resp::default()),
             Protocol::RespAfter(first) => Box::new(resp::Resp::after(first)),
+            Protocol::RespWaitaof => Box::new(resp::Resp::with_waitaof()),
             Protocol::ZooKeeper => Box::new(zookeeper::ZooKeeper::default()),
             Protocol::Nats => Box::new(nats::Nats::default()),
             Protocol::Etcd => Box::new(grpc::Grpc::new(grpc::Api::Etcd)),

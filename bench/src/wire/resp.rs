@@ -5,19 +5,31 @@ use crate::op::{Op, write_key};
 use std::collections::VecDeque;
 use std::io::{self, Write};
 
+/// Waits without a timeout until the primary and one replica have synced the connection's writes.
+const WAITAOF: &[u8] = b"*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n0\r\n";
+
 /// One connection's side.
 #[derive(Default)]
 pub struct Resp {
     /// What it says first, a command a line, and how many of these are not answered yet.
     first: &'static str,
     due: usize,
-    asked: VecDeque<u32>,
+    waits_for_aof: bool,
+    /// The ticket of each reply to come. A write that `WAITAOF` follows has none.
+    asked: VecDeque<Option<u32>>,
+    /// Such a write has failed, and its `WAITAOF` is not answered yet.
+    has_failed: bool,
 }
 
 impl Resp {
     /// One that says this first.
     pub fn after(first: &'static str) -> Resp {
-        Resp { first, due: first.lines().count(), asked: VecDeque::new() }
+        Resp { first, due: first.lines().count(), ..Resp::default() }
+    }
+
+    /// One whose writes count once a replica has synced them.
+    pub fn with_waitaof() -> Resp {
+        Resp { waits_for_aof: true, ..Resp::default() }
     }
 }
 
@@ -51,7 +63,11 @@ impl Wire for Resp {
             Op::GetThenSet(_) | Op::Scan(..) => return Err(unsupported(op)),
         }
         out.extend_from_slice(b"\r\n");
-        self.asked.push_back(ticket);
+        if self.waits_for_aof && matches!(op, Op::Create(_) | Op::Set(_)) {
+            out.extend_from_slice(WAITAOF);
+            self.asked.push_back(None);
+        }
+        self.asked.push_back(Some(ticket));
         Ok(())
     }
 
@@ -68,8 +84,11 @@ impl Wire for Resp {
                 self.due -= 1;
                 continue;
             }
-            let ticket = self.asked.pop_front().ok_or_else(|| strange("an unasked answer"))?;
-            answers.push((ticket, answer));
+            let answer = if std::mem::take(&mut self.has_failed) { Answer::Failed } else { answer };
+            match self.asked.pop_front().ok_or_else(|| strange("an unasked answer"))? {
+                Some(ticket) => answers.push((ticket, answer)),
+                None => self.has_failed = answer == Answer::Failed,
+            }
         }
         Ok(used)
     }
@@ -155,6 +174,20 @@ mod tests {
         assert!(resp.ready() && answers.is_empty());
         let mut refused = Resp::after("SELECT 7");
         refused.receive(b"-ERR no\r\n", &mut out, &mut answers).unwrap_err();
+    }
+
+    #[test]
+    fn a_write_with_waitaof_ends_with_the_second_reply_and_fails_with_either() {
+        let (mut resp, mut out, mut answers) = (Resp::with_waitaof(), vec![], vec![]);
+        for ticket in [5, 3] {
+            resp.request(ticket, Op::Set(1), b"", &mut out).unwrap();
+        }
+        assert!(out.ends_with(WAITAOF));
+        resp.receive(b"-ERR\r\n", &mut out, &mut answers).unwrap();
+        assert!(answers.is_empty());
+        let replies = b"*2\r\n:1\r\n:1\r\n+OK\r\n*2\r\n:1\r\n:2\r\n";
+        resp.receive(replies, &mut out, &mut answers).unwrap();
+        assert_eq!(answers, [(5, Answer::Failed), (3, Answer::Fine)]);
     }
 
     #[test]
