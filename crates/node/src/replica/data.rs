@@ -16,7 +16,7 @@ use state::keyspace::row::{self, Row};
 use state::keyspace::sharded::is_sharded;
 use state::kv::{self, Batch, Bucket, Op};
 use state::two_phase::{Bounds, Ledger, Step, position};
-use state::{Change, Changes, Command, Machine, RowKey};
+use state::{Change, Changes, Command, Machine, RowKey, ShardKind};
 use std::sync::Arc;
 use storage::engine::{Engine, Lookup};
 use storage::segments::Owner;
@@ -110,16 +110,20 @@ impl Data {
         to_write: bool,
     ) {
         let (mut full, mut hashes) = (Vec::new(), Vec::new());
-        for (bucket, op) in batches.flat_map(|batch| &batch.ops).take(WARM_KEYS) {
-            let Some(data) = self.descriptor.spaces.get(&row::space(*bucket)) else { continue };
-            let room = WARM_KEYS.saturating_sub(hashes.len());
-            let mut add = |key: &Bytes| {
-                write_engine_place(*data, *bucket, key, &mut full);
-                hashes.push(engine.hash(&full));
-            };
-            match op.only_key() {
-                Some(key) => add(key),
-                None => op.keys().take(room).for_each(add),
+        for batch in batches {
+            let ops = &batch.ops[..batch.ops.len().min(WARM_KEYS - hashes.len())];
+            hashes.reserve(ops.len());
+            for (bucket, op) in ops {
+                let Some(data) = self.descriptor.spaces.get(&row::space(*bucket)) else { continue };
+                let room = WARM_KEYS - hashes.len();
+                let mut add = |key: &Bytes| {
+                    write_engine_place(*data, *bucket, key, &mut full);
+                    hashes.push(engine.hash(&full));
+                };
+                match op.only_key() {
+                    Some(key) if room > 0 => add(key),
+                    _ => op.keys().take(room).for_each(add),
+                }
             }
         }
         if hashes.len() > 1 {
@@ -165,11 +169,9 @@ impl Data {
         self.resolve(core, reads)
     }
 
-    /// Lets the history, the listings, the sweeper, the caches and the ledger follow applied changes.
+    /// Lets the listings, the sweeper, the caches and the ledger follow applied changes.
     pub(super) fn note(&mut self, core: &mut Core, stamp: Stamp, changes: &Changes) {
         self.fetches.listings.note(changes);
-        self.history.note(stamp, changes);
-        self.trim_history(core);
         self.sweeper.note(stamp, changes);
         if !self.caches.is_empty() {
             let look_up = |at: &RowKey| self.descriptor.look_up(&mut core.engine, at);
@@ -189,29 +191,42 @@ impl Data {
         self.fetches.listings.clear();
     }
 
-    pub(super) fn write(&mut self, core: &mut Core, changes: &mut Changes) {
+    /// Moves the changes that are applied at `stamp` to the memtable and the history.
+    pub(super) fn write(&mut self, core: &mut Core, stamp: Stamp, changes: &mut Changes) {
         if changes.is_empty() {
             return;
         }
+        let has_history = self.descriptor.kind == ShardKind::Kv;
         core.engine.begin_write();
         for change in changes.drain(..) {
-            let (data, key, row) = match change {
+            let (data, key, mut row) = match change {
                 Change::Put(key, row) => (Some(self.data_id(core, key.space)), key, Some(row)),
                 Change::Delete(key) => (self.descriptor.spaces.get(&key.space).copied(), key, None),
                 Change::Reset(space) => {
                     if let Some(old) = self.descriptor.spaces.remove(&space) {
                         core.ids.release(old);
                     }
+                    if has_history {
+                        self.history.note_reset(stamp, space);
+                    }
                     continue;
                 }
             };
+            let is_followed = has_history && History::follows(&key);
             if let Some(data) = data {
                 if row::is_key(&key) {
                     core.key_counts.note(data, &key.key);
                 }
                 write_engine_key(data, &key.key, &mut core.engine_key);
-                core.engine.put(&core.engine_key, row);
+                core.engine
+                    .put(&core.engine_key, if is_followed { row.clone() } else { row.take() });
             }
+            if is_followed {
+                self.history.note(stamp, key, row);
+            }
+        }
+        if has_history {
+            self.trim_history(core);
         }
     }
 

@@ -10,10 +10,11 @@ use crate::core::{Core, Origin};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
+use bytes::Buf;
 use state::keyspace::guarded::Guarded;
 use state::keyspace::row::{self, Kind, Row};
 use state::keyspace::sharded::is_sharded;
-use state::{Change, Changes, Space};
+use state::{RowKey, Space};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -86,32 +87,34 @@ impl History {
         History { forgotten: applied, ..History::default() }
     }
 
-    /// A command with this stamp changed these rows.
-    pub fn note(&mut self, at: Stamp, changes: &Changes) {
-        for change in changes {
-            let (space, key) = match change {
-                Change::Put(place, row) => (place.space, key_of(&place.key, Some(row.clone()))),
-                Change::Delete(place) => (place.space, key_of(&place.key, None)),
-                Change::Reset(space) => (*space, None),
-            };
-            // Only buckets can be watched, not what lies beside them; but nodes must hear of users.
-            let watched = row::bucket_of(space).is_some_and(|bucket| {
-                bucket.is_database() || is_sharded(bucket) || bucket == state::users::BUCKET
-            });
-            if !watched || key.is_none() && !matches!(change, Change::Reset(_)) {
-                continue;
-            }
-            self.watchers.wake(space, key.as_ref().map(|(key, _)| key));
-            let row = key.as_ref().and_then(|(_, row)| row.as_ref());
-            let large_bytes = row.and_then(large_string);
-            if let Some(row) = row.filter(|_| large_bytes.is_some()) {
-                self.large.push_back(self.dropped + self.changes.len());
-                self.large_bytes += row.len();
-            }
-            let changed = Changed { at, space, key, large_bytes };
-            self.bytes += changed.bytes();
-            self.changes.push_back(changed);
+    /// Whether it remembers the changes of this row.
+    pub fn follows(place: &RowKey) -> bool {
+        row::is_key(place) && is_watchable(place.space)
+    }
+
+    /// A command with this stamp has written or deleted a row that the history [follows](Self::follows).
+    pub fn note(&mut self, at: Stamp, RowKey { space, key }: RowKey, row: Option<Bytes>) {
+        let Some(key) = key_of(key) else { return };
+        self.watchers.wake(space, Some(&key));
+        let large_bytes = row.as_ref().and_then(large_string);
+        if let Some(row) = row.as_ref().filter(|_| large_bytes.is_some()) {
+            self.large.push_back(self.dropped + self.changes.len());
+            self.large_bytes += row.len();
         }
+        self.push(Changed { at, space, key: Some((key, row)), large_bytes });
+    }
+
+    /// A command with this stamp has emptied a space.
+    pub fn note_reset(&mut self, at: Stamp, space: Space) {
+        if is_watchable(space) {
+            self.watchers.wake(space, None);
+            self.push(Changed { at, space, key: None, large_bytes: None });
+        }
+    }
+
+    fn push(&mut self, changed: Changed) {
+        self.bytes += changed.bytes();
+        self.changes.push_back(changed);
     }
 
     /// Nothing is known any more of what happened up to here.
@@ -270,9 +273,22 @@ fn large_string(row: &Bytes) -> Option<u32> {
     (row.kind == Kind::String).then_some(row.value.len() as u32)
 }
 
+/// Only buckets can be watched, not what lies beside them; but nodes must hear of users.
+fn is_watchable(space: Space) -> bool {
+    row::bucket_of(space).is_some_and(|bucket| {
+        bucket.is_database() || is_sharded(bucket) || bucket == state::users::BUCKET
+    })
+}
+
 /// The key whose row lies there, if that is where keys lie.
-fn key_of(place: &Bytes, row: Option<Bytes>) -> Option<(Key, Option<Bytes>)> {
-    row::key_in(place).map(|key| (Bytes::copy_from_slice(key), row))
+fn key_of(mut place: Bytes) -> Option<Key> {
+    let key = row::key_in(&place)?;
+    // A place that shares its memory may be part of a large entry, which the key must not keep alive.
+    if !place.is_unique() {
+        return Some(Bytes::copy_from_slice(key));
+    }
+    place.advance(place.len() - key.len());
+    Some(place)
 }
 
 #[derive(Debug)]
@@ -363,6 +379,7 @@ impl Watchers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use state::Change;
     use state::RowKey;
     use state::kv::Bucket;
 
@@ -371,6 +388,15 @@ mod tests {
     }
     fn put(key: &'static str, bytes: usize) -> Change {
         Change::Put(place(key), Bytes::from(vec![b'v'; bytes]))
+    }
+    fn note(history: &mut History, at: Stamp, changes: impl IntoIterator<Item = Change>) {
+        for change in changes {
+            match change {
+                Change::Put(place, row) => history.note(at, place, Some(row)),
+                Change::Delete(place) => history.note(at, place, None),
+                Change::Reset(space) => history.note_reset(at, space),
+            }
+        }
     }
     fn watch(keys: Watched) -> Watch {
         Watch { bucket: Bucket(0), keys, after: None, wait_ms: 0, is_brief: false }
@@ -385,9 +411,9 @@ mod tests {
     #[test]
     fn a_watcher_is_told_what_came_after_its_version_and_no_more() {
         let mut history = History::from(Stamp(10));
-        history.note(Stamp(11), &vec![put("a1", 1), put("b", 1)]);
-        history.note(Stamp(12), &vec![Change::Delete(place("a1"))]);
-        history.note(Stamp(13), &vec![put("a2", 1)]);
+        note(&mut history, Stamp(11), [put("a1", 1), put("b", 1)]);
+        note(&mut history, Stamp(12), [Change::Delete(place("a1"))]);
+        note(&mut history, Stamp(13), [put("a2", 1)]);
         let seen = history.tell(&prefix("a"), Stamp(11), Stamp(20));
         assert_eq!(told(&seen), [(&b"a1"[..], 12), (b"a2", 13)]);
         assert_eq!((seen.version.number(), seen.read_again), (20, false));
@@ -402,13 +428,13 @@ mod tests {
         let changed = |history: &History, prefix: &str, since| {
             history.changed(row::space(Bucket(0)), prefix.as_bytes(), Stamp(since))
         };
-        history.note(Stamp(11), &vec![put("a1", 1), put("b", 1)]);
-        history.note(Stamp(12), &vec![Change::Delete(place("a1"))]);
+        note(&mut history, Stamp(11), [put("a1", 1), put("b", 1)]);
+        note(&mut history, Stamp(12), [Change::Delete(place("a1"))]);
         assert!(changed(&history, "a", 11) && changed(&history, "b", 10));
         assert!(!changed(&history, "a", 12) && !changed(&history, "b", 11));
         assert!(changed(&history, "c", 9), "that is before it began to remember");
         assert!(!history.changed(row::space(Bucket(1)), b"a", Stamp(10)));
-        history.note(Stamp(13), &vec![Change::Reset(row::space(Bucket(0)))]);
+        note(&mut history, Stamp(13), [Change::Reset(row::space(Bucket(0)))]);
         assert!(changed(&history, "c", 12) && !changed(&history, "c", 13));
     }
 
@@ -416,7 +442,7 @@ mod tests {
     fn what_is_too_much_for_one_answer_comes_with_the_next() {
         let mut history = History::from(Stamp(0));
         for at in 1..=8 {
-            history.note(Stamp(at), &vec![put("a", ANSWER_BYTES_MAX / 3), put("b", 10)]);
+            note(&mut history, Stamp(at), [put("a", ANSWER_BYTES_MAX / 3), put("b", 10)]);
         }
         let (mut after, mut all) = (Stamp(0), Vec::new());
         while after < Stamp(8) {
@@ -439,7 +465,7 @@ mod tests {
         let mut history = History::from(Stamp(0));
         for at in 1..=9 {
             let change = if at % 3 == 0 { string("big", 3 << 20) } else { string("small", 9) };
-            history.note(Stamp(at), &vec![change]);
+            note(&mut history, Stamp(at), [change]);
             history.trim(4 << 20, Stamp(at), &mut 0);
         }
         assert!(history.bytes <= 4 << 20);
@@ -456,7 +482,7 @@ mod tests {
     #[test]
     fn a_busy_shard_among_thousands_keeps_its_recent_changes_while_few_others_are_busy() {
         let (mut history, share, mut borrowers) = (History::from(Stamp(0)), 16 << 10, 0);
-        (1..=1_000).for_each(|at| history.note(Stamp(at), &vec![put("a", 1 << 10)]));
+        (1..=1_000).for_each(|at| note(&mut history, Stamp(at), [put("a", 1 << 10)]));
         history.trim(share, Stamp(LOAN_LASTS), &mut borrowers);
         assert_eq!((history.forgotten, borrowers), (Stamp(0), 1));
         borrowers = 1_024;
@@ -470,12 +496,12 @@ mod tests {
     fn who_comes_from_too_far_back_or_meets_an_emptied_bucket_reads_again() {
         let mut history = History::from(Stamp(0));
         for at in 1..=40 {
-            history.note(Stamp(at), &vec![put("a", 1 << 20)]);
+            note(&mut history, Stamp(at), [put("a", 1 << 20)]);
         }
         history.trim(HISTORY_BYTES_MAX, Stamp(40), &mut 0);
         assert!(history.bytes <= HISTORY_BYTES_MAX);
         assert!(history.tell(&prefix("a"), Stamp(1), Stamp(40)).read_again);
-        history.note(Stamp(41), &vec![Change::Reset(row::space(Bucket(0))), put("a", 1)]);
+        note(&mut history, Stamp(41), [Change::Reset(row::space(Bucket(0))), put("a", 1)]);
         let seen = history.tell(&prefix("a"), Stamp(40), Stamp(41));
         assert!(seen.read_again && seen.version.number() == 41);
     }

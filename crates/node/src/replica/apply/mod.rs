@@ -262,7 +262,8 @@ impl Applier {
         if ours.is_some() {
             loaded.events = cx.core.events;
         }
-        let (count, mut changes) = (commands.len() as u64, Changes::new());
+        let count = commands.len() as u64;
+        let mut changes = Changes::with_capacity(commands.first().map_or(0, changes_about));
         let mut shares = ours.as_ref().map_or(&[][..], |ours| &ours.shares);
         for (position, command) in commands.iter().enumerate() {
             let stamp = Stamp(entry.stamp.0 - (count - 1 - position as u64));
@@ -319,6 +320,15 @@ impl Applier {
         let cost = self.half.as_mut().expect("the caller saw it").apply_piece(cx, writer, entry)?;
         self.half.take_if(|_| cost.is_none());
         Ok(cost.unwrap_or(1))
+    }
+}
+
+/// About how many rows a command changes.
+fn changes_about(command: &Command) -> usize {
+    match command {
+        Command::Kv(batch) => batch.ops.len(),
+        Command::Rows(rows) => rows.len(),
+        _ => 0,
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) fn store(
         publish(cx.core, changes, ours);
     }
     cx.driver.rows_changed(changes);
-    cx.data.write(cx.core, changes);
+    cx.data.write(cx.core, stamp, changes);
 }
 
 /// Gives each client its part of the answers to a joint command.
@@ -72,6 +72,10 @@ pub(super) fn deleted_keys(changes: &Changes) -> u64 {
 /// Removes the messages for channels, which no replica stores. Only the node that proposed the command
 /// publishes them, since the others apply it too, and perhaps again after a restart.
 fn publish(core: &mut Core, changes: &mut Changes, ours: bool) {
+    let channels = row::space(state::keyspace::channel::BUCKET);
+    if !changes.iter().any(|change| matches!(change, Change::Put(at, _) if at.space == channels)) {
+        return;
+    }
     changes.retain(|change| {
         let Change::Put(place, text) = change else { return true };
         let Some((sharded, channel)) = state::keyspace::channel::of_place(place) else {

@@ -55,6 +55,7 @@ pub(super) fn join_writes(cx: &Context, on: &mut Drafting) -> bool {
     if count < 2 {
         return false;
     }
+    on.draft.shares.reserve(count);
     let (place, mut ops) = (on.draft.commands.len(), Vec::with_capacity(count));
     for Proposal { origin, command, .. } in on.queue.ready.drain(..count) {
         let Command::Kv(mut batch) = command else { unreachable!("it was just seen") };
