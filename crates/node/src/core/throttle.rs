@@ -58,6 +58,12 @@ impl Core {
         if self.disk_full() { 0 } else { self.throttle.debt.max(of_memtables as u8) }
     }
 
+    /// Whether a flush is under way, and the memtables are an eighth short of causing pressure.
+    pub fn flushes_lag(&self) -> bool {
+        self.engine.unflushed_bytes() >= self.options.memtables_bytes_max / 8 * 3
+            && self.engine.stats().unflushed > 0
+    }
+
     /// The pressure on a shard that this node leads.
     pub fn pressure_on(&self, membership: &Membership) -> u8 {
         if self.throttle.peers.is_empty() {

@@ -219,7 +219,7 @@ impl Store {
                 replica.move_hands(core, &mut self.scans, false);
             }
             Found::Snapshot { shard, to, scan, rows, last } => {
-                self.sender.send_rows(core, &mut self.scans, (shard, to), scan, rows, last);
+                self.sender.send_rows(core, (shard, to), scan, rows, last);
             }
         }
         false

@@ -210,6 +210,37 @@ fn a_move_keeps_to_its_rate_however_low_that_is() {
 }
 
 #[test]
+fn a_node_that_gets_many_replicas_faster_than_it_flushes_never_slows_its_writers() {
+    let mut options =
+        Options { snapshot_chunks: 1, memtables_bytes_max: 32 << 20, ..Options::default() };
+    options.engine.memtable_bytes = 4 << 20;
+    let (cluster, receiver) = (&mut Cluster::new(4, &options), NodeId(4));
+    cluster.run_until(3 * SECOND);
+    cluster.cut.insert(receiver);
+    cluster.run_until(5 * SECOND);
+    let (name, nodes, split_bytes) =
+        ("many".into(), vec![[1, 2, 3].map(NodeId).into(); 8], 1 << 30);
+    tell(cluster, Command::CreateSharded { name, ordered: false, copies: 3, split_bytes, nodes });
+    cluster.run_until(cluster.now + SECOND);
+    let (bucket, value) = (Bucket(state::keyspace::bucket::HASHED), text(&"x".repeat(64 << 10)));
+    for key in 0..800 {
+        let pairs = vec![(text(&key.to_string()), value.clone())];
+        one(cluster, 1, bucket, Op::SetMany { pairs, absent: false });
+    }
+    cluster.slow.insert(receiver, Vec::new());
+    cluster.mend(receiver);
+    spans(cluster, 1).iter().for_each(|span| place(cluster, span.shard, [1, 2, 4]));
+    let end = cluster.now + 60 * SECOND;
+    while spans(cluster, 4).iter().filter(|it| it.voters.contains(&receiver)).count() < 6 {
+        assert!(cluster.now < end, "the moves end");
+        cluster.run_until(cluster.now + 500 * MILLISECOND);
+        assert_eq!(cluster.status(receiver).disk.pressure, 0);
+        cluster.fast_again(receiver);
+        cluster.slow.insert(receiver, Vec::new());
+    }
+}
+
+#[test]
 fn a_move_hurries_when_the_log_of_its_shard_grows_too_much() {
     assert!(seconds_of_a_move(8 << 10, 1 << 20) <= 8);
 }

@@ -54,7 +54,7 @@ pub(crate) use views::new_name;
 /// Rows that one question to the tables asks for.
 const SLICE_ROWS: usize = 1_000;
 /// Bytes after which the tables stop a slice.
-const SLICE_BYTES: usize = 1 << 20;
+pub(super) const SLICE_BYTES: usize = 1 << 20;
 
 /// All scans of a node.
 #[derive(Debug, Default)]
@@ -496,10 +496,12 @@ impl Scans {
         self.start(core.engine.open_view(), left, purpose);
     }
 
-    /// Reads a replica's rows for a snapshot, as of what is applied now.
+    /// Reads a replica's rows for a snapshot, as of what is applied now. It begins paused.
     pub fn snapshot(&mut self, core: &mut Core, descriptor: &Descriptor, to: ReplicaId) -> u64 {
         let purpose = Purpose::Snapshot { shard: descriptor.shard, to };
-        self.start(core.engine.open_view(), all(descriptor), purpose)
+        let scan = self.start(core.engine.open_view(), all(descriptor), purpose);
+        self.ready.pop_back();
+        scan
     }
 
     /// A paused snapshot goes on.
@@ -507,11 +509,6 @@ impl Scans {
         if self.scans.contains_key(&scan) && !self.ready.contains(&scan) {
             self.ready.push_back(scan);
         }
-    }
-
-    /// Whether the scan is still going on.
-    pub fn contains(&self, scan: u64) -> bool {
-        self.scans.contains_key(&scan)
     }
 
     /// Where the rows are that scans have yet to visit.

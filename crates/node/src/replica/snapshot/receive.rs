@@ -29,7 +29,7 @@ pub(crate) struct Context<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
     incoming: BTreeMap<ShardId, Incoming>,
-    /// Acknowledgements that wait until memtables have been flushed.
+    /// Acknowledgements that wait for a flush or for the merges.
     owed: Vec<(NodeId, Message)>,
     /// How many were refused because the disk was full.
     pub refused_for_space: u64,
@@ -73,10 +73,10 @@ impl Receiver {
         }
     }
 
-    /// While the memtables are behind, the sender has to wait.
+    /// While flushes or merges are behind, the sender has to wait. Otherwise its rows would raise this
+    /// node's [pressure](crate::core::throttle) until the writes to its other replicas stop.
     fn acknowledge(&mut self, cx: &mut Context, to: NodeId, message: Message) {
-        let stats = cx.core.engine.stats();
-        if stats.unflushed > 0 && cx.core.engine.should_freeze() {
+        if cx.core.flushes_lag() || cx.core.throttle.debt > 0 {
             self.owed.push((to, message));
         } else {
             cx.core.send(to, &message);
@@ -273,6 +273,11 @@ impl Receiver {
             shard.installed(core);
             self.finish_install(core, shards, id);
         }
+        self.send_owed(core);
+    }
+
+    /// Lets each sender go on by one window, so that no snapshot starves on a node that is busy.
+    fn send_owed(&mut self, core: &mut Core) {
         for (to, message) in std::mem::take(&mut self.owed) {
             core.send(to, &message);
         }
@@ -288,8 +293,12 @@ impl Receiver {
         }
     }
 
-    /// Keeps the senders waiting whose snapshots lack only blocks.
-    pub fn repeat_acknowledgements(&self, core: &mut Core, shards: &Replicas) {
+    /// Keeps the senders waiting whose snapshots lack only blocks, and answers those that only the
+    /// merges hold up.
+    pub fn repeat_acknowledgements(&mut self, core: &mut Core, shards: &Replicas) {
+        if !core.flushes_lag() {
+            self.send_owed(core);
+        }
         for (id, incoming) in &self.incoming {
             if let Some(from) = incoming.fetches_from.filter(|_| !core.needs_reserve()) {
                 let (to, stream) = (shards[id].data.descriptor.replica, incoming.stream);

@@ -1,15 +1,20 @@
 //! The leader's side of a snapshot.
 //!
-//! Snapshots for the new replicas of a bucket's shards share one rate limit, so that moves leave the
-//! disk and the processor to clients. A replica must catch up from the log afterwards, and the leader
-//! keeps only so much of that. So the limit ends for a shard whose log grows too much meanwhile.
+//! Snapshots for the new replicas of a bucket's shards, and for the spare replicas of the databases,
+//! share one rate limit, so that moves leave the disk and the processor to clients. A replica must catch
+//! up from the log afterwards, and the leader keeps only so much of that. So the limit ends for a shard
+//! whose log grows too much meanwhile.
+//!
+//! All snapshots for one node share one window of unacknowledged bytes, so the receiver can slow them
+//! down however many they are. They go one after the other. The receiver's flushes then give each
+//! replica files of its own, which no merge has to write again.
 
 use super::REFUSED;
 use super::chunk::{Chunk, Row};
 use crate::core::Core;
 use crate::core::peer::Message;
-use crate::core::shard_ids::is_dynamic;
-use crate::replica::scan::Scans;
+use crate::core::shard_ids::{KV, is_dynamic};
+use crate::replica::scan::{SLICE_BYTES, Scans};
 use crate::replica::{Replica, Replicas};
 use base::log::LogStart;
 use base::time::SECOND;
@@ -24,10 +29,13 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// not been up yet.
 const RESEND: Duration = Duration::from_secs(2);
 
+/// A shard, and the replica that gets its snapshot.
+type StreamKey = (ShardId, ReplicaId);
+
 /// The snapshots that this node sends.
 #[derive(Debug, Default)]
 pub(crate) struct Sender {
-    outgoing: BTreeMap<(ShardId, ReplicaId), Outgoing>,
+    outgoing: BTreeMap<StreamKey, Outgoing>,
     /// Until then, the snapshots with a rate limit wait.
     ready_at: Mono,
 }
@@ -48,13 +56,31 @@ struct Outgoing {
     unacknowledged: VecDeque<(u64, Bytes)>,
     /// The receiver has taken a chunk. A full disk refuses many offers, which are not logged.
     is_accepted: bool,
-    /// The scan waits for room in the window, or for the rate limit.
-    paused: bool,
+    scan_state: ScanState,
     /// While the rate limit applies: how the shard's log has grown.
     limited: Option<LogGrowth>,
     progress_at: Mono,
     /// When chunks were last sent again.
     repeated_at: Mono,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ScanState {
+    /// It waits for its turn, for room in the window, or for the rate limit.
+    Paused,
+    Reading,
+    /// The last chunk has been sent.
+    Over,
+}
+
+/// The snapshots for one node.
+#[derive(Default)]
+struct Line {
+    /// What is sent and not acknowledged.
+    bytes: usize,
+    is_reading: bool,
+    /// The lowest rank of those that could go on.
+    first: Option<(bool, bool, StreamKey)>,
 }
 
 #[derive(Debug)]
@@ -88,7 +114,10 @@ impl Sender {
         let index = log_start.index;
         shard.member.raft.snapshot_started(to, index);
         shard.catch_up.begin(to, index);
-        let is_limited = is_dynamic(id) && !shard.member.raft.membership().votes(to);
+        let members = shard.member.raft.membership();
+        // The databases have an even number of votes while one is missing, and one while they grow.
+        let has_all_votes = matches!(members.voters.len(), 3 | 5);
+        let is_limited = (is_dynamic(id) || id == KV && has_all_votes) && !members.votes(to);
         let growth = LogGrowth { last_bytes: shard.member.raft.log_bytes(), grown_bytes: 0 };
         let outgoing = Outgoing {
             stream: core.random.u64(),
@@ -102,7 +131,7 @@ impl Sender {
             next: 0,
             unacknowledged: VecDeque::new(),
             is_accepted: false,
-            paused: false,
+            scan_state: ScanState::Paused,
             limited: is_limited.then_some(growth),
             progress_at: core.now.mono,
             repeated_at: core.now.mono,
@@ -114,8 +143,7 @@ impl Sender {
     pub fn send_rows(
         &mut self,
         core: &mut Core,
-        scans: &mut Scans,
-        (id, to): (ShardId, ReplicaId),
+        (id, to): StreamKey,
         scan: u64,
         rows: Vec<Row>,
         last: bool,
@@ -136,19 +164,48 @@ impl Sender {
             self.ready_at = core.now.mono.max(self.ready_at + Duration::from_nanos(nanos));
         }
         outgoing.send(core, id, to, number, data);
-        outgoing.paused = true;
-        outgoing.resume_if_ready(core, scans, self.ready_at);
+        outgoing.scan_state = if last { ScanState::Over } else { ScanState::Paused };
     }
 
-    /// When a snapshot that waits for the rate limit may go on.
+    /// When a snapshot may go on that waits for nothing but the rate limit.
     pub fn deadline(&self, core: &Core) -> Option<Mono> {
-        self.outgoing.values().any(|outgoing| outgoing.has_room(core)).then_some(self.ready_at)
+        let next = self.next_in_line(core).into_iter().map(|key| &self.outgoing[&key]);
+        next.map(|it| if it.limited.is_some() { self.ready_at } else { core.now.mono }).min()
     }
 
-    /// Lets the snapshots go on that have waited for the rate limit.
+    /// Lets the snapshots go on whose turn it is.
     pub fn tick(&mut self, core: &Core, scans: &mut Scans) {
-        let ready_at = self.ready_at;
-        self.outgoing.values_mut().for_each(|it| it.resume_if_ready(core, scans, ready_at));
+        for key in self.next_in_line(core) {
+            let outgoing = self.outgoing.get_mut(&key).expect("just listed");
+            if outgoing.limited.is_none() || self.ready_at <= core.now.mono {
+                if outgoing.unacknowledged.is_empty() {
+                    outgoing.progress_at = core.now.mono;
+                }
+                outgoing.scan_state = ScanState::Reading;
+                scans.resume(outgoing.scan);
+            }
+        }
+    }
+
+    /// For each node that has room for another chunk, the snapshot that is to send it.
+    fn next_in_line(&self, core: &Core) -> Vec<StreamKey> {
+        let mut lines = BTreeMap::<NodeId, Line>::new();
+        for (key @ (shard, _), outgoing) in &self.outgoing {
+            let line = lines.entry(outgoing.node).or_default();
+            // A replica that does not answer must not hold up the others of its node.
+            if core.now.mono < outgoing.progress_at + RESEND {
+                line.bytes += outgoing.unacknowledged_bytes();
+                line.is_reading |= outgoing.scan_state == ScanState::Reading;
+            }
+            // The databases are the only shard that is never split, so others go first.
+            let rank = (outgoing.limited.is_some(), *shard == KV, *key);
+            if outgoing.has_room(core) && line.first.is_none_or(|first| rank < first) {
+                line.first = Some(rank);
+            }
+        }
+        let window = core.options.snapshot_chunks * SLICE_BYTES;
+        let open = lines.into_values().filter(|line| !line.is_reading && line.bytes < window);
+        open.filter_map(|line| line.first).map(|(.., key)| key).collect()
     }
 
     /// Ends the rate limit for the shards whose logs have grown by a quarter of what is kept.
@@ -188,11 +245,8 @@ impl Sender {
         while outgoing.unacknowledged.front().is_some_and(|(number, _)| *number < next) {
             outgoing.unacknowledged.pop_front();
         }
-        // The last chunk may have filled the window: then the scan is paused and over.
-        if outgoing.unacknowledged.is_empty() && !scans.contains(outgoing.scan) {
+        if outgoing.unacknowledged.is_empty() && outgoing.scan_state == ScanState::Over {
             self.end(core, shards, scans, (id, to), true);
-        } else {
-            outgoing.resume_if_ready(core, scans, self.ready_at);
         }
     }
 
@@ -230,8 +284,9 @@ impl Sender {
     pub fn end_stalled(&mut self, core: &mut Core, shards: &mut Replicas, scans: &mut Scans) {
         let now = core.now.mono;
         let over = self.outgoing.iter().filter(|((shard, _), outgoing)| {
-            let waits_for_limit = outgoing.paused && outgoing.unacknowledged.is_empty();
-            outgoing.progress_at + PATIENCE <= now && !waits_for_limit || !shards[shard].leads()
+            let waits_here =
+                outgoing.scan_state == ScanState::Paused && outgoing.unacknowledged.is_empty();
+            outgoing.progress_at + PATIENCE <= now && !waits_here || !shards[shard].leads()
         });
         let over: Vec<_> = over.map(|(key, _)| *key).collect();
         for (shard, to) in over {
@@ -267,20 +322,13 @@ impl Outgoing {
     /// Whether the scan is paused although the window has room.
     fn has_room(&self, core: &Core) -> bool {
         // A chunk holds a whole row, and several of the largest would overflow the link's queue.
-        let bytes = || self.unacknowledged.iter().map(|(_, data)| data.len()).sum::<usize>();
-        self.paused
+        self.scan_state == ScanState::Paused
             && self.unacknowledged.len() < core.options.snapshot_chunks
-            && bytes() <= base::key::VALUE_BYTES_MAX
+            && self.unacknowledged_bytes() <= base::key::VALUE_BYTES_MAX
     }
 
-    fn resume_if_ready(&mut self, core: &Core, scans: &mut Scans, ready_at: Mono) {
-        if self.has_room(core) && (self.limited.is_none() || ready_at <= core.now.mono) {
-            if self.unacknowledged.is_empty() {
-                self.progress_at = core.now.mono;
-            }
-            self.paused = false;
-            scans.resume(self.scan);
-        }
+    fn unacknowledged_bytes(&self) -> usize {
+        self.unacknowledged.iter().map(|(_, data)| data.len()).sum()
     }
 
     fn repeat(&self, core: &mut Core, shard: ShardId, to: ReplicaId) {
