@@ -5,7 +5,8 @@
 //! If keys are appended to it, it is split [near their end](state::kv::Growth) before it is full.
 //!
 //! A large shard's size comes from the metadata of the tables' files. Measuring a shard reads all of
-//! it, so a large one is measured only if it may have to be split.
+//! it, so a large one is measured only if it may have to be split. A new leader waits until the shard
+//! has grown by an eighth of its limit, or exceeds that by a quarter.
 
 use super::context::SHORT;
 use super::{Context, Purpose};
@@ -129,7 +130,10 @@ impl SplitPoints {
             {
                 let most = stored + shard.applier.applied_bytes as u64;
                 let has_grown = most > split_bytes / 2 && stored > least + split_bytes / 8;
-                if most <= split_bytes && !has_grown {
+                // Files take a little more than their rows, so a full shard can seem too large. Only
+                // the leader that has measured it would know better.
+                let slack = if self.measured.contains_key(id) { 0 } else { split_bytes / 4 };
+                if most <= split_bytes.saturating_add(slack) && !has_grown {
                     continue;
                 }
             }
@@ -156,7 +160,10 @@ impl SplitPoints {
                 && !self.measuring.contains_key(id)
             {
                 self.measured.insert(*id, (shard.applier.written, now));
-                self.stored.entry(*id).and_modify(|(stored, least)| *least = *stored);
+                if let Some((stored, least)) = self.stored.get_mut(id) {
+                    tracing::info!(node = %cx.core.me, shard = %id, "measuring a shard of {stored} bytes");
+                    *least = *stored;
+                }
                 grown.push((*id, Bucket(span.bucket)));
             }
         }

@@ -56,6 +56,28 @@ fn small_ranges_have_exact_sizes_and_large_ones_close_estimates_across_shards() 
 }
 
 #[test]
+fn a_leader_reads_a_shard_that_seems_full_only_once_it_has_grown_or_is_far_too_large() {
+    const LIMIT: u64 = 64 << 20;
+    for (percents, is_read) in [([105, 110], false), ([105, 120], true), ([130, 130], true)] {
+        let cluster = &mut Cluster::new(3, &Options::default());
+        let bucket = make_ordered(cluster, "tables", LIMIT);
+        fill(cluster, bucket, "a", 2_000);
+        cluster.run_until(cluster.now + 1_000 * MILLISECOND);
+        let span = sharded::spans(cluster, 1).remove(0);
+        let next = NodeId(span.leader.unwrap().0 % 3 + 1);
+        let visited = cluster.status(next).rows_visited;
+        for percent in percents {
+            let live_bytes = (1..100).map(|id| (id, LIMIT * percent / 100)).collect();
+            let report = storage::tables::upkeep::Report { live_bytes, ..Default::default() };
+            cluster.send(cluster.now, next, Input::Tables(report.into()));
+            cluster.call(1, Call::Transfer { shard: span.shard, to: Some(next) }).unwrap();
+            cluster.run_until(cluster.now + 1_000 * MILLISECOND);
+        }
+        assert_eq!(cluster.status(next).rows_visited - visited >= 2_000, is_read, "{percents:?}");
+    }
+}
+
+#[test]
 fn each_database_has_its_own_size() {
     let cluster = &mut Cluster::new(3, &Options::default());
     fill(cluster, Bucket(3), "a", 20);
