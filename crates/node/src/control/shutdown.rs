@@ -1,10 +1,9 @@
 //! Stopping in good order: leaderships go to other nodes, and writes in flight are answered.
 
 use crate::core::effect::Effect;
-use crate::core::shard_ids::is_local;
 use crate::replica::Replica;
 use crate::tasks::Context;
-use base::Mono;
+use base::{Failure, Mono, ShardId};
 use protocols::raft::Role;
 use std::time::Duration;
 
@@ -24,12 +23,9 @@ impl Shutdown {
     /// Refuses new requests, and transfers the leaderships.
     pub fn begin(&mut self, cx: &mut Context) {
         cx.core.stopping = true;
-        let shared = |shard: &&mut Replica| shard.leads() && !is_local(shard.id);
         cx.store.replicas.wake_all();
-        for shard in cx.store.replicas.values_quietly().filter(shared) {
-            if let Err(error) = shard.transfer(cx.core, None) {
-                tracing::info!(shard = %shard.id, "could not transfer the leadership before stopping: {error:?}");
-            }
+        for (shard, error) in transfer_all(cx) {
+            tracing::info!(%shard, "could not transfer the leadership before stopping: {error:?}");
         }
         self.stop_by = Some(cx.core.now.mono + STOP);
     }
@@ -38,6 +34,8 @@ impl Shutdown {
     pub fn finish_if_ready(&mut self, cx: &mut Context) {
         let Some(by) = self.stop_by else { return };
         let now = cx.core.now.mono;
+        // The controller does not know that this node stops, and may have given it a leadership.
+        transfer_all(cx);
         // What is in the log is answered first, though another leads by now: nobody else knows who asked.
         let holds = |shard: &Replica| {
             shard.member.role == Role::Leader
@@ -52,4 +50,12 @@ impl Shutdown {
             cx.core.effects.push(Effect::Stopped);
         }
     }
+}
+
+/// Hands over the leaderships that are not on their way yet. Returns those that nobody can take.
+fn transfer_all(cx: &mut Context) -> Vec<(ShardId, Failure)> {
+    let stays = |shard: &&Replica| shard.member.raft.takes_proposals();
+    let led = Vec::from_iter(cx.store.shared().filter(stays).map(|shard| shard.id));
+    let failure = |id| Some((id, cx.store.replicas.get_mut(&id)?.transfer(cx.core, None).err()?));
+    led.into_iter().filter_map(failure).collect()
 }

@@ -14,6 +14,7 @@ use api::trace::Step;
 use api::{Call, Consistency, Reply, log, tree};
 use base::{Failure, Mono, NodeId, NotDone, ShardId};
 use partition::Query;
+use protocols::raft::{Feed, Progress};
 use state::ShardKind;
 use state::kv;
 use state::kv::scan::{SnapshotStep, Walk as Sought, WalkRequest};
@@ -244,11 +245,16 @@ fn transfer(cx: &mut Context, id: ShardId, origin: Origin, to: Option<NodeId>) {
     let target = to.map(|node| {
         membership.voters.iter().find(|(_, home)| **home == node).map(|(replica, _)| *replica)
     });
+    let follows = |it: &Progress| it.feed == Feed::Replicate && cx.core.is_reachable(it.node);
     let result = match target {
         Some(None) => Err(Failure::Refused(base::Refusal::Invalid(
             "that node has no voting replica of the shard",
         ))),
         Some(Some(_)) if to == Some(cx.core.me) => Ok(()),
+        // Writes pause until the target has the whole log, or for an election timeout if it is gone.
+        Some(Some(voter)) if !replica.member.raft.progress_of(voter).is_some_and(follows) => {
+            Err(TRY_AGAIN)
+        }
         Some(Some(voter)) => replica.transfer(cx.core, Some(voter)),
         None => replica.transfer(cx.core, None),
     };

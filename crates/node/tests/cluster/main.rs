@@ -466,6 +466,41 @@ fn leadership_is_handed_over_and_clients_notice_nothing() {
     assert_eq!(cluster.get(old.0, "k"), kv::Answer::Bytes(text("v")));
 }
 
+#[test]
+fn writes_do_not_pause_for_a_transfer_to_a_node_that_has_just_stopped() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.set(1, "k", "v");
+    let leader = cluster.leader();
+    let gone = NodeId(leader.0 % 3 + 1);
+    cluster.lose(gone);
+    cluster.send(cluster.now, leader, Input::PeerDown(gone));
+    let before = cluster.now;
+    let transfer = Call::Transfer { shard: underpin_node::KV, to: Some(gone) };
+    assert!(matches!(cluster.call(leader.0, transfer), Err(base::Failure::NotDone(_))));
+    cluster.set(leader.0, "k", "w");
+    assert!(cluster.now - before < 50 * MILLISECOND);
+}
+
+#[test]
+fn a_node_that_stops_passes_on_a_leadership_that_it_gets_meanwhile() {
+    let mut cluster = Cluster::new(3, &Options::default());
+    cluster.set(1, "k", "v");
+    let leader = cluster.leader();
+    let stopping = NodeId(leader.0 % 3 + 1);
+    // A write that the leader holds back keeps the node from stopping at once.
+    cluster.send(cluster.now, leader, Input::Debt(100));
+    let (deadline, consistency) = (Mono(cluster.now + 5_000 * MILLISECOND), Consistency::Strong);
+    let request = Request { conn: ConnId(3), seq: 1, deadline, consistency, call: put(1) };
+    cluster.send(cluster.now, stopping, Input::Client(FromConn::Request(request)));
+    cluster.run_until(cluster.now + MILLISECOND);
+    cluster.send(cluster.now, stopping, Input::Stop);
+    let transfer = Call::Transfer { shard: underpin_node::KV, to: Some(stopping) };
+    cluster.call(leader.0, transfer).unwrap();
+    cluster.run_until(cluster.now + 200 * MILLISECOND);
+    assert_eq!(cluster.stopped, Some(stopping));
+    assert_ne!(cluster.leader(), stopping);
+}
+
 /// Clients of every node write without waiting for answers while the leadership goes round. What an old
 /// leader did not do is done by the next one, in the order of each client.
 #[test]
