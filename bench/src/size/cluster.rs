@@ -66,7 +66,9 @@ fn phases(options: &Options, nodes: &mut Nodes, page: &mut Page) -> io::Result<(
 
     nodes.receive(options, ("a disk is replaced", 2), page, |nodes| {
         nodes.servers.kill(2);
-        fs::remove_dir_all(nodes.servers.data(2))?;
+        // Deleting it would hold up the syncs of the other nodes, which share its disk.
+        let data = nodes.servers.data(2);
+        fs::rename(&data, data.with_file_name("lost"))?;
         nodes.servers.bring_back(2, "replace");
         nodes.start(2);
         Ok(())
@@ -76,7 +78,7 @@ fn phases(options: &Options, nodes: &mut Nodes, page: &mut Page) -> io::Result<(
         Ok(())
     })?;
 
-    let (column, mut seen, mut visited) = ("all restart", Seen::default(), 0);
+    let (column, mut seen) = ("all restart", Seen::default());
     let started = Instant::now();
     for node in 0..4 {
         nodes.under_load((node + 1) % 4, &mut seen, |nodes| {
@@ -85,11 +87,10 @@ fn phases(options: &Options, nodes: &mut Nodes, page: &mut Page) -> io::Result<(
             thread::sleep(options.quiet());
             Ok(())
         })?;
-        let [rows] = metrics(nodes.servers.http(node), ["underpin_rows_visited_total"]);
-        visited = rows.unwrap_or(u64::MAX).max(visited);
     }
     page.cluster.add("duration, s", column, Some(started.elapsed().as_secs_f64()));
-    page.cluster.add("most rows that a node's scans read", column, Some(visited as f64));
+    let visited = nodes.most_rows_visited()? as f64;
+    page.cluster.add("most rows that a node's scans read", column, Some(visited));
     seen.report(column, page);
 
     let (mut conn, rows) = (connect(nodes.first_mysql_port + 2), nodes.rows);
@@ -104,6 +105,21 @@ impl Nodes {
 
     fn table_bytes(&self, node: usize) -> u64 {
         watch::disk_bytes(&self.servers.data(node).join("tables/tables"), "")
+    }
+
+    /// A node's first scrape has all keys counted, also on other nodes. So all are scraped at once.
+    fn most_rows_visited(&self) -> io::Result<u64> {
+        thread::scope(|scope| {
+            let scrape = |node| {
+                let http = self.servers.http(node);
+                scope.spawn(move || {
+                    let [rows] = metrics(http, ["underpin_rows_visited_total"]);
+                    rows.ok_or_else(|| io::Error::other(format!("{http} has no metrics")))
+                })
+            };
+            let scrapes = Vec::from_iter((0..self.servers.addresses().len()).map(scrape));
+            scrapes.into_iter().try_fold(0, |most, scrape| Ok(joined(scrape)?.max(most)))
+        })
     }
 
     fn start(&mut self, node: usize) {
