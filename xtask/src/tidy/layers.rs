@@ -241,6 +241,7 @@ const FOLDERS: &[Layered] = &[
             "variables",
             "engine",
             "usage",
+            "promotion",
             "creators",
             "session",
             "topic_tables",
