@@ -126,23 +126,6 @@ groups:
         annotations:
           summary: "The archive {{ $labels.location }} is broken"
           description: "`underpin status` shows the reason."
-      - alert: UnderpinStandbyBehind
-        expr: >
-          max(underpin_standby_lag_seconds) > 300 or
-          (max(underpin_cluster_closed{state="standby"} and underpin_cluster_closed offset 1h)
-          unless max(last_over_time(underpin_standby_lag_seconds[1h])))
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "The standby is behind, or has no whole point"
-          description: "Check the archiver and `underpin standby follow`. `underpin status` shows the lag."
-      - alert: UnderpinFenced
-        expr: max(underpin_cluster_closed{state="fenced"}) == 1
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "A standby has taken this cluster's place, so it serves no clients"
-          description: "Send the clients to the new primary, or run `underpin standby unfence`."
       - alert: UnderpinConnectionsRefused
         expr: >
           increase(underpin_client_connections_refused_total[5m]) > 0
@@ -262,3 +245,23 @@ groups:
         annotations:
           summary: "The newest point of the archive {{ $labels.location }} is more than five minutes old"
           description: "The archiver is down, cannot write, or is copying large shards. Its log says which."
+  # Only the nodes of a standby, and of a primary that one has replaced, have these metrics.
+  - name: underpin-standby
+    rules:
+      - alert: UnderpinStandbyBehind
+        expr: >
+          max(underpin_standby_lag_seconds) > 300 or
+          (max(underpin_cluster_closed{state="standby"} and underpin_cluster_closed offset 1h)
+          unless max(last_over_time(underpin_standby_lag_seconds[1h])))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby is behind, or has no whole point"
+          description: "Check the archiver and `underpin standby follow`. `underpin status` shows the lag."
+      - alert: UnderpinFenced
+        expr: max(underpin_cluster_closed{state="fenced"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A standby has taken this cluster's place, so it serves no clients"
+          description: "Send the clients to the new primary, or run `underpin standby unfence`."

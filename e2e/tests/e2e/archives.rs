@@ -137,17 +137,18 @@ fn a_standby_takes_over_at_one_cut_and_fences_its_primary() {
 }
 
 #[test]
-fn a_switchover_loses_nothing() {
-    succeed(&mut pytest(&["test_standby.py", "-k", "switchover"]));
-}
-
-#[test]
-fn a_standby_equals_a_restore() {
-    succeed(&mut pytest(&["test_standby_copy.py", "-k", "calm"]));
+fn a_switchover_can_be_given_up() {
+    succeed(&mut pytest(&["test_standby.py", "-k", "given_up"]));
 }
 
 #[test]
 #[ignore = "deep tier"]
-fn deep_a_standby_equals_a_restore_after_kills_and_after_falling_out_of_the_archive() {
-    succeed(&mut pytest(&["test_standby_copy.py", "-k", "not calm"]));
+fn deep_a_switchover_loses_nothing() {
+    succeed(&mut pytest(&["test_standby.py", "-k", "switchover and not given_up"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_standby_equals_a_restore() {
+    succeed(&mut pytest(&["test_standby_copy.py"]));
 }
