@@ -5,8 +5,11 @@
 
 import argparse
 import os
+import subprocess
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from servers import Background, Cluster, points, until
@@ -38,6 +41,20 @@ def insert_rows(cluster, numbers):
             some = numbers[start : start + 500]
             rows = ",".join(f"({n}, x'{os.urandom(VALUE_BYTES).hex()}')" for n in some)
             cursor.execute(f"INSERT INTO shop.stock VALUES {rows}")
+
+
+def flood_keys(cluster, numbers):
+    """As fast as the cluster takes small keys."""
+    load = ["-t", "set", "-d", "100", "-c", "32", "-P", "16", "-r", str(1 << 30), "-q"]
+    words = ["redis-benchmark", "-p", str(cluster.port("resp")), "-n", str(len(numbers)), *load]
+    subprocess.run(words, check=True, capture_output=True)
+
+
+def flood_rows(cluster, numbers):
+    with ThreadPoolExecutor() as pool:
+        size = len(numbers) // 4
+        parts = [numbers[start : start + size] for start in range(0, len(numbers), size)]
+        list(pool.map(lambda part: insert_rows(cluster, part), parts))
 
 
 def cpu_seconds(processes):
@@ -86,9 +103,9 @@ def measure(folder, megabytes):
             primary.run(*once)
             used = catch_up(standby, archive)[1]
             print(f"{size} MB: 10,000 changed keys cost {used:.2f} s of processor time", flush=True)
-        beyond = range(megabytes * 500, megabytes * 500 + 50_000)
-        for name, write in [("keys", set_keys), ("rows", insert_rows)]:
-            seconds = timed(lambda write=write: write(primary, beyond))
+        for name, write, count in [("keys", flood_keys, 500_000), ("rows", flood_rows, 100_000)]:
+            beyond = range(megabytes * 500, megabytes * 500 + count)
+            seconds = timed(partial(write, primary, beyond))
             # The rows reach their shards later, and a standby gets them a second time then.
             time.sleep(6)
             primary.run(*once)
