@@ -88,7 +88,8 @@ def test_a_failover_keeps_one_cut_repeats_no_number_and_fences_the_old_primary(t
             [(identity,)] = primary.sql("SELECT @@server_uuid")
             point = points(archive)[-1]
             said = standby.run("standby", "promote", archive, "--primary-is-lost")
-            assert f"since {point['began']} may be lost" in said
+            oldest = min([point["began"], *point["older"].values()])
+            assert f"since {oldest} may be lost" in said
             assert following.process.wait(60) == 0
         workload.check(standby, seconds(point["began"]), seconds(point["time"]), point)
         lost = shop.check(standby)
