@@ -79,7 +79,7 @@ pub async fn shards(
     let answers = list_shards(&link, bucket, keys.clone(), timeout).await?;
     let mut shards: Vec<Shard> = Vec::with_capacity(answers.len());
     for answer in &answers {
-        let [Answer::Bytes(start), leader, Answer::Integer(bytes), _] = answer.items() else {
+        let [Answer::Bytes(start), leader, Answer::Integer(bytes), ..] = answer.items() else {
             return Err(unexpected(answer));
         };
         if let Some(previous) = shards.last_mut() {

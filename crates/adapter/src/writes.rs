@@ -2,14 +2,11 @@
 //! commit over several.
 
 use crate::buckets::{find, find_or_create};
-use crate::reads::list_shards;
-use crate::{Link, failed, unexpected};
-use api::{Call, Reply};
-use base::{Bytes, ClusterVersion, KeyRange, ShardId};
+use crate::{Link, failed};
+use base::{Bytes, ShardId};
 use handle::db::{Bucket, Commit, Error, Version, Write};
 use state::keyspace::guarded::Guarded;
 use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
-use state::two_phase::{Step, TransactionId, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -82,27 +79,6 @@ fn batch(commit: Commit, numbers: &BTreeMap<Bucket, kv::Bucket>) -> Result<Batch
         batch.ops.push((number, op));
     }
     Ok(batch)
-}
-
-pub async fn empty_shard(
-    link: Link,
-    bucket: Bucket,
-    range: KeyRange,
-    timeout: Duration,
-) -> Result<bool, Error> {
-    let is_known = link.node.cluster_version() >= ClusterVersion::V0_4;
-    let Some(bucket) = find(&link, &bucket, timeout).await?.filter(|_| is_known) else {
-        return Ok(false);
-    };
-    let shards = list_shards(&link, bucket, range.clone(), timeout).await?;
-    let Some([.., Answer::Integer(shard)]) = shards.first().map(Answer::items) else {
-        return Ok(false);
-    };
-    let step = Step::Empty { name: TransactionId::default(), bucket, range };
-    match link.call(Call::step(ShardId(*shard as u64), step), timeout).await? {
-        Reply::Kv(outcome) => Ok(Vote::of(&outcome) == Some(Vote::Yes)),
-        other => Err(unexpected(&other)),
-    }
 }
 
 pub async fn compare_and_set(

@@ -31,7 +31,7 @@ pub enum Ask {
     Locate(Bucket, Bytes),
     /// The shards of a range of an ordered bucket, as far as this node's map knows them. Answers
     /// for each, in order, a list of its first key in the range, its leader or nil, its bytes,
-    /// and its number or nil.
+    /// and its number, its own first key and its end, or nil for each.
     ShardsOf(Bucket, KeyRange),
     /// How many replicas this node holds of a bucket's keys.
     Held(Bucket),

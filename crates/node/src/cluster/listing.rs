@@ -27,11 +27,14 @@ impl View<'_> {
             .map(|((_, start), shard)| (start, *shard));
         let describe = |(start, shard): (&Bytes, ShardId)| {
             let leader = if shard == GAP { None } else { self.leader_of(shard) };
+            let span = self.map.spans.get(&shard);
             Answer::List(vec![
                 Answer::Bytes(start.clone()),
                 leader.map_or(Answer::Nil, |(node, _)| Answer::Integer(node.0 as i64)),
                 Answer::Integer(self.size_of(shard).bytes as i64),
                 if shard == GAP { Answer::Nil } else { Answer::Integer(shard.0 as i64) },
+                span.map_or(Answer::Nil, |span| Answer::Bytes(span.start.clone())),
+                span.and_then(|_| self.map.end_of(shard)).map_or(Answer::Nil, Answer::Bytes),
             ])
         };
         [(&range.start, first)].into_iter().chain(others).map(describe).collect()

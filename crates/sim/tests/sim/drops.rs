@@ -140,3 +140,44 @@ fn explore(default_seeds: u64) {
     let Counts { emptied_shards, pages } = &*counts;
     assert!(emptied_shards.load(Relaxed) > 0 && pages.load(Relaxed) > 0, "{counts:?}");
 }
+
+/// Returns how many pages were deleted of a shard that has so many dropped keys and others behind them.
+fn pages_at_the_end(dropped: u64, behind: u64) -> u64 {
+    let pages = Arc::new(AtomicU64::new(0));
+    let test = |hosts: Hosts| -> Later<Result<(), String>> {
+        let pages = Arc::clone(&pages);
+        let key = |number: u64| Bytes::from(format!("key/{number:06}"));
+        let work = async move {
+            let db = hosts.database(0, hosts.world());
+            db.set(&DATA, "before", "").await?;
+            let operator = hosts.operator("_data");
+            while !operator.split(operator.shards().await[0].0, key(0)).await {}
+            operator.settled_shards().await;
+            for first in (0..dropped + behind).step_by(1_000) {
+                db.transact(|txn| async move {
+                    (first..first + 1_000).for_each(|number| txn.set(&DATA, key(number), ""));
+                    Ok::<_, Error>(())
+                })
+                .await?;
+            }
+            let mut keys = KeyRange { start: key(0), end: Some(key(dropped)) };
+            while let Some(rest) = db.drop_part(&DATA, keys.clone(), 1_000).await? {
+                pages.fetch_add(u64::from(rest != keys), Relaxed);
+                keys = rest;
+            }
+            let left = db.range(&DATA, &Range::prefix("key/")).await?;
+            assert!(left.into_iter().map(|it| it.0).eq((dropped..dropped + behind).map(key)));
+            Ok::<_, Error>(())
+        };
+        Box::pin(async { work.await.map_err(|error| error.to_string()) })
+    };
+    let calm = Run { nodes: 1, seconds: 0, ..Run::of(1) };
+    assert_eq!(run_hosted(calm, &test, None).violation, None);
+    pages.load(Relaxed)
+}
+
+#[test]
+fn the_last_shard_is_split_off_if_that_costs_less_than_deleting_its_keys() {
+    assert_eq!(pages_at_the_end(40_000, 1_000), 0);
+    assert_eq!(pages_at_the_end(30_000, 6_000), 29);
+}
