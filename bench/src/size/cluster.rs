@@ -83,13 +83,15 @@ fn phases(options: &Options, nodes: &mut Nodes, page: &mut Page) -> io::Result<(
     for node in 0..4 {
         nodes.under_load((node + 1) % 4, &mut seen, |nodes| {
             nodes.restart(node);
+            nodes.rows_visited(node)?;
             // The node takes its share of the leaders back meanwhile.
             thread::sleep(options.quiet());
             Ok(())
         })?;
     }
     page.cluster.add("duration, s", column, Some(started.elapsed().as_secs_f64()));
-    let visited = nodes.most_rows_visited()? as f64;
+    let most = |most: u64, node| nodes.rows_visited(node).map(|rows| rows.max(most));
+    let visited = (0..4).try_fold(0, most)? as f64;
     page.cluster.add("most rows that a node's scans read", column, Some(visited));
     seen.report(column, page);
 
@@ -107,19 +109,11 @@ impl Nodes {
         watch::disk_bytes(&self.servers.data(node).join("tables/tables"), "")
     }
 
-    /// A node's first scrape has all keys counted, also on other nodes. So all are scraped at once.
-    fn most_rows_visited(&self) -> io::Result<u64> {
-        thread::scope(|scope| {
-            let scrape = |node| {
-                let http = self.servers.http(node);
-                scope.spawn(move || {
-                    let [rows] = metrics(http, ["underpin_rows_visited_total"]);
-                    rows.ok_or_else(|| io::Error::other(format!("{http} has no metrics")))
-                })
-            };
-            let scrapes = Vec::from_iter((0..self.servers.addresses().len()).map(scrape));
-            scrapes.into_iter().try_fold(0, |most, scrape| Ok(joined(scrape)?.max(most)))
-        })
+    /// Scrapes a node, as its monitoring would.
+    fn rows_visited(&self, node: usize) -> io::Result<u64> {
+        let http = self.servers.http(node);
+        let [rows] = metrics(http, ["underpin_rows_visited_total"]);
+        rows.ok_or_else(|| io::Error::other(format!("{http} has no metrics")))
     }
 
     fn start(&mut self, node: usize) {

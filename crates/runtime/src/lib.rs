@@ -40,6 +40,7 @@ mod driver;
 mod filesystem;
 mod helpers;
 mod in_process;
+mod key_estimates;
 pub mod metrics;
 mod open;
 mod options;
@@ -55,6 +56,7 @@ mod version;
 
 pub use clock::ClockTest;
 pub use cluster::{Cluster, LinkStatus};
+pub use key_estimates::key_estimates;
 pub use metrics::Metrics;
 pub use open::{DiskOptions, Opened, format};
 pub use options::{Bind, Limits, Proxies, ServerOptions};

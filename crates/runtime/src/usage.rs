@@ -1,9 +1,10 @@
-//! Measures disk space and counts keys when metrics are scraped.
+//! Measures disk space when metrics are scraped, and counts keys for `INFO` and the console.
 //!
 //! Counting keys walks over them. A count is therefore reused for a while, and the longer it took,
 //! the longer: all nodes together spend at most about 1 % of the time on it.
 
 use crate::Cluster;
+use crate::key_estimates::KeyEstimates;
 use api::leaderless::Ask;
 use api::{Call, Consistency, Reply};
 use state::keyspace::cursor::Cursor;
@@ -18,8 +19,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// A count of keys is reused for at least this long.
 const REUSE_MIN: Duration = Duration::from_secs(1);
-/// How long a scrape waits for a new count before it takes the previous one.
-const SCRAPE_WAIT: Duration = Duration::from_millis(500);
+/// How long the console waits for a new count before it takes the previous one.
+const CONSOLE_WAIT: Duration = Duration::from_millis(500);
 /// The same for `INFO`, which clients send whenever they connect.
 const INFO_WAIT: Duration = Duration::from_millis(100);
 /// How long it waits for the databases that were empty, which takes long only without a leader.
@@ -34,6 +35,7 @@ const TTL_SAMPLES: u64 = 1_000;
 pub struct Usage {
     directory: PathBuf,
     keys: Mutex<KeyCounts>,
+    pub(crate) estimates: KeyEstimates,
 }
 
 #[derive(Debug, Default)]
@@ -81,7 +83,7 @@ pub struct DiskSpace {
 
 impl Usage {
     pub(crate) fn of(directory: &Path) -> Usage {
-        Usage { directory: directory.to_owned(), keys: Mutex::default() }
+        Usage { directory: directory.to_owned(), ..Usage::default() }
     }
 
     fn keys(&self) -> MutexGuard<'_, KeyCounts> {
@@ -112,7 +114,7 @@ fn bytes_below(directory: &Path) -> u64 {
 /// A recent count of the keys in each database and bucket of a cluster with so many nodes.
 pub async fn key_counts(cluster: &Cluster, nodes: u32) -> Vec<(Bucket, u64)> {
     if let Some(counting) = recount_if_stale(cluster, nodes) {
-        drop(tokio::time::timeout(SCRAPE_WAIT, counting).await);
+        drop(tokio::time::timeout(CONSOLE_WAIT, counting).await);
     }
     cluster.metrics().usage.keys().by_bucket.iter().map(|it| (it.bucket, it.count)).collect()
 }
@@ -188,13 +190,15 @@ async fn recount(cluster: Cluster, nodes: u32) {
 }
 
 async fn keys_of(cluster: &Cluster, bucket: Bucket, consistency: Consistency) -> Option<Keys> {
-    let count = count(cluster, bucket, consistency).await?;
+    let WalkReply::Count(count) = walk(cluster, bucket, Walk::Count, consistency).await? else {
+        return None;
+    };
     let (expiring, ttl_ms_mean) = sample_ttls(cluster, bucket, count).await.unwrap_or_default();
     Some(Keys { bucket, count, expiring, ttl_ms_mean })
 }
 
 /// The databases and the buckets that users have created.
-async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
+pub(crate) async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
     let listed =
         cluster.call(Call::Leaderless(Box::new(Ask::List)), Consistency::Eventual, COUNT_MAX);
     let Ok(Reply::Kv(Outcome::Answers(answers))) = listed.await else { return Vec::new() };
@@ -210,14 +214,19 @@ async fn buckets(cluster: &Cluster) -> Vec<Bucket> {
     numbers.map(Bucket).filter(|bucket| !is_system(*bucket)).collect()
 }
 
-async fn count(cluster: &Cluster, bucket: Bucket, consistency: Consistency) -> Option<u64> {
-    let request = WalkRequest { bucket, walk: Walk::Count };
+pub(crate) async fn walk(
+    cluster: &Cluster,
+    bucket: Bucket,
+    walk: Walk,
+    consistency: Consistency,
+) -> Option<WalkReply> {
+    let request = WalkRequest { bucket, walk };
     let call = match is_leaderless(bucket) {
         true => Call::Leaderless(Box::new(Ask::Walk(request))),
         false => Call::Walk(request),
     };
     match cluster.call(call, consistency, COUNT_MAX).await {
-        Ok(Reply::Walk(WalkReply::Count(count))) => Some(count),
+        Ok(Reply::Walk(reply)) => Some(reply),
         _ => None,
     }
 }
@@ -229,10 +238,9 @@ async fn sample_ttls(cluster: &Cluster, bucket: Bucket, keys: u64) -> Option<(u6
         return None;
     }
     let (cursor, count) = (Cursor(0), TTL_SAMPLES);
-    let walk = Walk::Page { cursor, matching: None, count, values: true, kind: None };
-    let page =
-        cluster.call(Call::Walk(WalkRequest { bucket, walk }), Consistency::Eventual, COUNT_MAX);
-    let Ok(Reply::Walk(WalkReply::Page { found, .. })) = page.await else { return None };
+    let page = Walk::Page { cursor, matching: None, count, values: true, kind: None };
+    let page = walk(cluster, bucket, page, Consistency::Eventual).await?;
+    let WalkReply::Page { found, .. } = page else { return None };
     let now_ms = UNIX_EPOCH.elapsed().ok()?.as_millis();
     let ends = found.iter().filter_map(|it| it.expires_at_ms);
     let ttls = Vec::from_iter(ends.map(|end| u128::from(end).saturating_sub(now_ms)));

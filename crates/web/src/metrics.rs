@@ -41,9 +41,9 @@ pub(crate) async fn all(State(site): State<Arc<Site>>, head: Parts) -> Response 
         if let Some(status) = status {
             page.status(&node, &status);
             crate::usage::refresh(&site, &status).await;
-            for (bucket, keys) in usage::key_counts(cluster, status.nodes.len() as u32).await {
+            for (bucket, keys) in runtime::key_estimates(cluster, status.nodes.len() as u32).await {
                 let labels = [("node", &*node), ("bucket", &bucket.0.to_string())];
-                let help = "Keys in a database or bucket of the cluster, counted now and then.";
+                let help = "Keys in a database or bucket of the cluster; an estimate above 10,000.";
                 page.gauge("underpin_keys", help, &labels, keys);
             }
         }

@@ -154,3 +154,28 @@ fn the_systemd_unit_lets_a_node_write_the_audit_log_of_the_secure_example() {
     let directory = unit.lines().find_map(|line| line.strip_prefix("LogsDirectory=")).unwrap();
     assert!(file.starts_with(&format!("/var/log/{directory}/")), "{file}");
 }
+
+#[test]
+fn a_scrape_estimates_the_keys_of_large_buckets_from_a_sample() {
+    const KEYS: u64 = 60_000;
+    let servers = Servers::start(1);
+    let mut conn = Conn::open(servers.address(0), wait::READY).unwrap();
+    servers.tell(0, &["bucket", "create", "events", "--ordered"]);
+    for bucket in ["0", "events"] {
+        conn.accepted(&["SELECT", bucket]);
+        for first in (0..KEYS).step_by(1_000) {
+            let pairs = (first..first + 1_000).flat_map(|key| [format!("{key:06}"), "v".into()]);
+            conn.accepted(&Vec::from_iter(["MSET".to_owned()].into_iter().chain(pairs)));
+        }
+    }
+    let scrape = |name: &str| -> Vec<u64> {
+        let page = underpin_e2e::http::get(servers.http(0), "/metrics").unwrap();
+        let lines = page.lines().filter(|line| line.starts_with(name));
+        lines.map(|line| line.rsplit_once(' ').unwrap().1.parse().unwrap()).collect()
+    };
+    let large = wait::until("estimates", wait::READY, || {
+        let large = Vec::from_iter(scrape("underpin_keys{").into_iter().filter(|keys| *keys > 0));
+        (large.len() == 2).then_some(large)
+    });
+    assert!(large.iter().all(|keys| keys.abs_diff(KEYS) < KEYS / 20), "{large:?}");
+}
