@@ -47,6 +47,7 @@ pub use crate::core::range_read::{RangeRead, Walked};
 pub use crate::core::shard_ids::{KV, META, TREE, is_local};
 pub use crate::core::work::Work;
 pub use node::Node;
+pub use node::direct_read::{AdmittedRead, DirectRead};
 /// Which machines hold which shards, for whoever shows it.
 pub use protocols::placement as planning;
 /// How ids are made, for whoever lets clients choose.

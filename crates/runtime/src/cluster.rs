@@ -3,18 +3,20 @@
 //!
 //! A call crosses to the node's thread and back. There it looks like a connection with one request,
 //! so it has the same contract as any client's: the answer, or a failure that says whether the
-//! request was done, was not, or may have been.
+//! request was done, was not, or may have been. A small read of a service may
+//! [need no request](crate::shared_node).
 
 use crate::driver::Answered;
 use crate::metrics::Metrics;
 use crate::service_calls::Detached;
+use crate::shared_node::SharedNode;
 use crate::streams::Accepted;
 use api::trace::{Context, Span};
 use api::{Call, Consistency, Reply, Status, Unanswered};
 use base::{Bytes, ConnId, Failure, NodeId, NotDone};
 use bytes::BytesMut;
 use resources::memory::Charge;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use wire::peer::LinkKind;
@@ -100,6 +102,7 @@ pub struct LinkStatus {
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub(crate) node: NodeId,
+    pub(crate) shared: Weak<SharedNode>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) links: Arc<Mutex<Vec<LinkStatus>>>,
@@ -138,6 +141,11 @@ impl Cluster {
         consistency: Consistency,
         within: Duration,
     ) -> Result<Reply, Failure> {
+        if let Some(reply) = self.shared.upgrade().and_then(|node| node.read(&call)) {
+            // A loop of such calls never waits, and must still let other tasks run.
+            tokio::task::coop::consume_budget().await;
+            return Ok(reply);
+        }
         let (reply, answer) = oneshot::channel();
         self.send(Command::Call { call, consistency, within, reply })?;
         match tokio::time::timeout(within + GRACE, answer).await {

@@ -31,6 +31,7 @@
 //! | how HTTP requests reach a gateway | `driver/local_conns.rs` |
 //! | how clients with TLS reach a gateway | `streams.rs`, `pipe.rs` |
 //! | the handle inside a node's process | `in_process.rs` |
+//! | services' reads that need no request | `shared_node.rs` |
 //! | calls between the services of different nodes | `service_calls/mod.rs` |
 //! | supported file systems | `filesystem.rs` |
 
@@ -49,6 +50,7 @@ mod pipe;
 mod queue;
 mod server;
 mod service_calls;
+mod shared_node;
 mod socket;
 mod streams;
 pub mod usage;

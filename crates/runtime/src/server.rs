@@ -7,6 +7,7 @@ use crate::helpers::{Helpers, panic_text};
 use crate::metrics::Metrics;
 use crate::open::{self, Opened};
 use crate::options::{Bind, ServerOptions};
+use crate::shared_node::SharedNode;
 use api::Status;
 use base::{ClusterId, Incarnation, NodeId};
 use node::{Boot, Node};
@@ -197,6 +198,8 @@ pub fn start_opened(
     let finalize_after = options.node.finalize_after.map(|own| own.max(wait));
     let core = Node::new(node::Options { finalize_after, ..options.node }, boot, clock.now())
         .map_err(bad)?;
+    let core = Arc::new(SharedNode::new(core, Arc::clone(&tables), clock));
+    let shared = Arc::downgrade(&core);
     let (helpers, threads) = Helpers::start(
         &node.to_string(),
         wal,
@@ -278,7 +281,7 @@ pub fn start_opened(
         .spawn(thread)
         .map_err(|error| StartError::System(format!("starting the node's thread: {error}")))?;
     let server = Server {
-        cluster: Cluster { node, commands: commands_in, metrics, links, trace: None },
+        cluster: Cluster { node, shared, commands: commands_in, metrics, links, trace: None },
         killed,
         end,
         clients: client_addresses,

@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `requests`, `multi_shard` | a client's request goes to the router or to a task |
 //! | `leading` | a simple read is answered without a request |
+//! | `direct_read` | a service reads a few keys on its own thread |
 //! | `answers` | an answer goes to the client or the task that waits for it |
 //! | `peers` | messages from other nodes, and links |
 //! | `map` | the cluster map changes |
@@ -15,6 +16,7 @@
 
 mod answers;
 mod caches;
+pub mod direct_read;
 mod leading;
 mod map;
 mod multi_shard;

@@ -249,7 +249,7 @@ impl Data {
 
     /// Whether a batch is about a key that the shard has given to another one, or not been given yet; or about
     /// all keys, of which it has some.
-    pub(super) fn is_foreign(&self, batch: &Batch) -> bool {
+    pub fn is_foreign(&self, batch: &Batch) -> bool {
         let empties = |(bucket, op): &(Bucket, Op)| is_sharded(*bucket) && matches!(op, Op::Flush);
         self.bounds().is_some_and(|bounds| {
             kv::rows(batch)

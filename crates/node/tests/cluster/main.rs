@@ -11,6 +11,7 @@ mod collections;
 mod computed;
 mod costs;
 mod cut_off;
+mod direct_reads;
 mod drops;
 mod failover;
 mod full_replicas;

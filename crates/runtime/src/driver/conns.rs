@@ -627,9 +627,8 @@ impl Core {
         conn: ConnId,
         input: (&[u8], Option<ParsedRead<'_>>),
     ) -> usize {
-        let (gateway, leader) =
-            (&mut self.gateways[gateway_of(conn)], &mut self.node.as_leader(now));
-        gateway.receive_with(now, conn, input, leader, &mut self.inputs.clients)
+        let (gateway, mut node) = (&mut self.gateways[gateway_of(conn)], self.node.lock());
+        gateway.receive_with(now, conn, input, &mut node.as_leader(now), &mut self.inputs.clients)
     }
 
     /// Whether a client has all its answers, but for one that would take an element from those who are still there.

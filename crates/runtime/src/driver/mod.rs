@@ -37,7 +37,7 @@
 //! - Everyone who has proved nothing yet: `handshakes_max`, a few kilobytes each, five seconds.
 //!
 //! All state is in one [`Core`] behind a `RefCell`; it is borrowed for straight runs of code only,
-//! never across a wait.
+//! never across a wait. The node in it has a lock besides, because services [share it](SharedNode).
 
 mod accept;
 mod calls;
@@ -58,6 +58,7 @@ use crate::metrics::Metrics;
 use crate::options::Limits;
 use crate::peer_tls::PeerTls;
 use crate::server::{Exit, Gateway};
+use crate::shared_node::SharedNode;
 use api::FromConn;
 use api::trace::Span;
 use base::{Bytes, ClusterId, ConnId, Incarnation, Mono, NodeId, ShardId, Term, Time};
@@ -70,7 +71,7 @@ pub(crate) use links::{decrypt, push};
 pub(crate) use local_conns::Answered;
 use local_conns::LocalConns;
 use log_throttle::LogThrottle;
-use node::{Effect, Input, Node, Room};
+use node::{Effect, Input, Room};
 use pace::{Pace, Share, some};
 use state::IdMap;
 use std::cell::RefCell;
@@ -106,7 +107,7 @@ fn gateway_of(conn: ConnId) -> usize {
 
 /// What the node's thread is given to work with.
 pub(crate) struct Setup {
-    pub node: Node,
+    pub node: Arc<SharedNode>,
     /// One for each listener of clients.
     pub gateways: Vec<Box<dyn Gateway>>,
     pub clients: Vec<std::net::TcpListener>,
@@ -182,7 +183,7 @@ struct Inputs {
 
 /// The state of the node's thread.
 struct Core {
-    node: Node,
+    node: Arc<SharedNode>,
     gateways: Vec<Box<dyn Gateway>>,
     inputs: Inputs,
     effects: Vec<Effect>,
@@ -370,37 +371,38 @@ impl Shared {
     fn turn(self: &Rc<Self>) {
         let core = &mut *self.core.borrow_mut();
         let (started, now) = (Instant::now(), self.now());
-        let due = core.node.deadline().is_some_and(|deadline| deadline <= now.mono);
+        let due = core.node.lock().deadline().is_some_and(|deadline| deadline <= now.mono);
         let busy = due || !core.inputs.is_empty();
         let mut worked = now;
         core.turn_timer.begin(started, self.pace.so_far());
         self.mid_turn.turn_begins(now.mono);
         if busy {
-            core.node.set_slow_syncs(self.world.metrics.log_is_slow.get() > 0);
             core.step(now, due);
-            let began = Instant::now();
-            core.node.turn(now, &mut core.effects);
+            let (began, mut node) = (Instant::now(), core.node.lock());
+            node.set_slow_syncs(self.world.metrics.log_is_slow.get() > 0);
+            node.turn(now, &mut core.effects);
             core.turn_took = began.elapsed().min(pace::PEERS_MAX);
             core.turn_timer.over(Part::Node);
             worked = self.now(); // Answers are told as late as they are.
-            self.world.metrics.cut_off.set(core.node.is_cut_off().into());
-            self.world.metrics.services_lack_room.set(core.node.services_lack_room().into());
-            if core.node.map().is_formed() {
-                let version = core.node.map().version();
+            self.world.metrics.cut_off.set(node.is_cut_off().into());
+            self.world.metrics.services_lack_room.set(node.services_lack_room().into());
+            if node.map().is_formed() {
+                let version = node.map().version();
                 crate::version::publish(version, &self.world.metrics, &self.world.directory);
             }
+            drop(node);
             self.carry_out(core, worked);
             core.turn_timer.over(Part::Effects);
         }
         self.settle(core, now);
-        if core.node.ends_traces() {
-            let spans = core.node.end_traces(worked.mono, self.now().mono);
+        if core.node.lock().ends_traces() {
+            let spans = core.node.lock().end_traces(worked.mono, self.now().mono);
             self.world.export(spans);
         }
         let sockets = self.pace.turn_over();
         core.turn_timer.over(Part::Answers);
         let wall = if busy { started.elapsed() } else { Duration::ZERO };
-        let work = core.node.take_work();
+        let work = core.node.lock().take_work();
         let full = work.full;
         let cpu = core.turn_timer.turn_over(self.world.node, wall, work);
         if busy || sockets {
@@ -408,7 +410,7 @@ impl Shared {
         }
         if busy {
             self.world.metrics.turn.observe(wall);
-            core.node.set_share(core.share.after(cpu, full));
+            core.node.lock().set_share(core.share.after(cpu, full));
         }
     }
 
@@ -472,7 +474,7 @@ impl Shared {
         if !core.inputs.is_empty() {
             return Duration::ZERO;
         }
-        match core.node.deadline() {
+        match core.node.lock().deadline() {
             Some(Mono(deadline)) => {
                 Duration::from_nanos(deadline.saturating_sub(self.now().mono.0))
             }
@@ -530,7 +532,7 @@ impl Shared {
             Command::Accept(accepted) => self.adopt(*accepted),
             Command::Send { conn, input } => self.send_local(conn, input),
             Command::Span(span) => {
-                self.core.borrow_mut().node.note_span(span);
+                self.core.borrow_mut().node.lock().note_span(span);
                 self.wake.notify_one();
             }
             Command::DialCalls { peer, reply } => {
@@ -561,10 +563,10 @@ impl Shared {
             Command::ReviewRights => self.review_rights(self.now()),
             Command::Status(reply) => {
                 // Nobody waiting any more is fine.
-                let _ = reply.send(self.core.borrow().node.status(self.now()));
+                let _ = reply.send(self.core.borrow().node.lock().status(self.now()));
             }
             Command::Summary(reply) => {
-                let _ = reply.send(self.core.borrow().node.summary(self.now()));
+                let _ = reply.send(self.core.borrow().node.lock().summary(self.now()));
             }
         }
     }
@@ -607,6 +609,7 @@ impl Core {
     /// Consensus first, clients last; what there is no time for is left for the next turn.
     fn step(&mut self, now: Time, due: bool) {
         let Core { inputs, node, effects, turn_timer, turn_took, .. } = self;
+        let mut node = node.lock();
         for input in inputs.own.drain(..) {
             node.step(now, input, effects);
         }
@@ -642,7 +645,8 @@ impl Core {
     }
 
     fn count_elections(&mut self, metrics: &Metrics) {
-        let led = self.node.observe().filter(|shard| shard.leads);
+        let node = self.node.lock();
+        let led = node.observe().filter(|shard| shard.leads);
         let led: BTreeSet<(ShardId, Term)> = led.map(|shard| (shard.shard, shard.term)).collect();
         metrics.elections_won.add(led.difference(&self.led).count() as u64);
         self.led = led;

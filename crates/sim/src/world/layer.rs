@@ -1,13 +1,14 @@
 //! A layer in the world: its tasks run when their time or their bytes have come, and its connections
 //! suffer what those of all clients do.
 
-use super::hosts::HostInput;
+use super::hosts::{Host, HostInput};
 use super::{Event, World};
 use crate::executor::IoRequest;
-use api::{Answer, Consistency, FromConn, Request};
+use api::{Answer, Call, Consistency, FromConn, Request};
 use base::{Bytes, ConnId};
-use node::Input;
+use node::{DirectRead, Input};
 use std::time::Duration;
+use storage::tables::Tables;
 
 /// The client that a layer's connections belong to, also in what a run tells.
 pub const LAYER: usize = 1_000;
@@ -29,12 +30,7 @@ impl World<'_> {
                 IoRequest::Aim(loss) => self.faults.aimed = loss,
                 IoRequest::Connect(conn, host) => self.plug(conn, LAYER, host),
                 IoRequest::Send(conn, bytes) => self.transmit(conn, &[bytes]),
-                IoRequest::Call(conn, host, call, timeout) => {
-                    let deadline = self.hosts[host].clock.at(self.now).mono + timeout;
-                    let consistency = Consistency::Strong;
-                    let request = Request { conn, seq: 1, deadline, consistency, call: *call };
-                    self.give(host, HostInput::Node(Input::Client(FromConn::Request(request))));
-                }
+                IoRequest::Call(conn, host, call, timeout) => self.call(conn, host, *call, timeout),
                 // Behind what it has sent, which may so take effect after it gave up.
                 IoRequest::Close(conn) => {
                     if let Some(at) = self.sockets.of(conn).map(|socket| socket.to_host_at) {
@@ -43,6 +39,23 @@ impl World<'_> {
                 }
             }
         }
+    }
+
+    /// A service calls its node. Half of the direct reads find it in use, and become requests.
+    fn call(&mut self, conn: ConnId, host: usize, call: Call, timeout: Duration) {
+        let Host { node, tables, clock, .. } = &mut self.hosts[host];
+        let now = clock.at(self.now);
+        let direct = node.as_mut().and_then(|node| {
+            let read = DirectRead::of(&call, || tables.snapshot());
+            read.filter(|_| self.random.network.chance(1, 2))?.admit(node, now)?.finish()
+        });
+        if let Some(reply) = direct {
+            let answer = Answer { conn, seq: 1, more: false, result: Ok(reply) };
+            return self.answer_service(host, answer);
+        }
+        let (deadline, consistency) = (now.mono + timeout, Consistency::Strong);
+        let request = Request { conn, seq: 1, deadline, consistency, call };
+        self.give(host, HostInput::Node(Input::Client(FromConn::Request(request))));
     }
 
     /// Bytes reach the layer, or the end of their connection does.

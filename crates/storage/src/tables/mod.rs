@@ -50,7 +50,7 @@ mod version;
 pub use lsm::LsmTables;
 pub use model::{ModelTables, Prepared};
 pub use planner::{Job, Urgency};
-pub use store::Store;
+pub use store::{Snapshot, Store};
 
 use crate::disk::is_full;
 use base::{Key, KeyRange};
@@ -297,6 +297,11 @@ pub trait Tables: Send + Sync {
     /// The rows of `keys` as of `generation`.
     fn get(&self, keys: &[Key], generation: u64) -> Result<Vec<Option<Bytes>>, TablesError> {
         self.store().get(keys, generation)
+    }
+
+    /// The newest generation, for a short read that no [`Retention`] knows of. It takes no time.
+    fn snapshot(&self) -> Snapshot {
+        self.store().snapshot()
     }
 
     /// Hands the rows of `range` as of `generation` to `visit`, for as long as it wants more.

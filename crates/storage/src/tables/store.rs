@@ -44,6 +44,29 @@ pub struct Store {
     merged_bytes: AtomicU64,
 }
 
+/// The files of one generation, which stay on the disk for as long as it exists.
+pub struct Snapshot {
+    generation: u64,
+    version: Arc<Version>,
+}
+
+impl Snapshot {
+    /// Its generation.
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// The row of a key.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TablesError> {
+        if key.len() > KEY_BYTES_MAX {
+            return Ok(None);
+        }
+        let value = version::find(&self.version.runs, key)?.and_then(|(_, row)| row.value);
+        // A copy, so that a row does not keep its whole block in memory.
+        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+    }
+}
+
 #[derive(Default)]
 struct Changes {
     /// The files that the newest version no longer has.
@@ -125,14 +148,13 @@ impl Store {
         keys: &[Key],
         generation: u64,
     ) -> Result<Vec<Option<Bytes>>, TablesError> {
-        let version = self.version(generation)?;
-        let value = |key: &Key| {
-            let found =
-                if key.len() <= KEY_BYTES_MAX { version::find(&version.runs, key)? } else { None };
-            // A copy, so that a row does not keep its whole block in memory.
-            Ok(found.and_then(|(_, row)| row.value).map(|value| Bytes::copy_from_slice(&value)))
-        };
-        keys.iter().map(value).collect()
+        let snapshot = Snapshot { generation, version: self.version(generation)? };
+        keys.iter().map(|key| snapshot.get(key)).collect()
+    }
+
+    pub(super) fn snapshot(&self) -> Snapshot {
+        let (generation, version) = self.newest();
+        Snapshot { generation, version }
     }
 
     pub(super) fn scan(

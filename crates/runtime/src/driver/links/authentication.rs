@@ -120,14 +120,14 @@ impl Shared {
     }
 
     fn is_over(&self, peer: Peer) -> bool {
-        self.core.borrow().node.is_over(peer.node, peer.incarnation)
+        self.core.borrow().node.lock().is_over(peer.node, peer.incarnation)
     }
 
     /// A peer that proved itself wants no link after all. If it knows that this node's data directory is over,
     /// the node stops: with others like it, it could still take itself for the cluster.
     pub(super) fn dismissed(&self, core: &mut Core, refused: &Refused) -> LinkError {
         // One that has heard of its removal ends in good order.
-        if refused.for_good && !core.node.is_stopping() {
+        if refused.for_good && !core.node.lock().is_stopping() {
             core.exit = Some(Exit::Fatal(refused.to_string()));
             self.wake.notify_one();
         }
@@ -135,7 +135,7 @@ impl Shared {
     }
 
     fn admits(&self, peer: Peer) -> Result<(), String> {
-        self.core.borrow().node.admits(peer.cluster, peer.node, peer.incarnation)
+        self.core.borrow().node.lock().admits(peer.cluster, peer.node, peer.incarnation)
     }
 }
 

@@ -49,7 +49,8 @@ impl MidTurnHeartbeats {
 impl Shared {
     /// Gives the scripts of this thread their stopwatch, and observes the progress of commands.
     pub(in crate::driver) fn time_scripts(self: &Rc<Self>) {
-        let (shared, heartbeats) = (Rc::downgrade(self), self.core.borrow().node.heartbeats());
+        let (shared, heartbeats) =
+            (Rc::downgrade(self), self.core.borrow().node.lock().heartbeats());
         let observed = shared.clone();
         state::progress::observe(Box::new(move || {
             observed.upgrade().iter().for_each(|shared| shared.beat(heartbeats));

@@ -74,7 +74,7 @@ pub(in crate::driver) async fn maintain(shared: Rc<Shared>) {
 
 impl Shared {
     pub(super) fn hears(&self, peer: NodeId) -> bool {
-        self.core.borrow().node.hears(peer, self.now())
+        self.core.borrow().node.lock().hears(peer, self.now())
     }
 
     pub(super) fn is_cut_off(&self) -> bool {
