@@ -55,6 +55,12 @@ def assert_closed(cluster):
                 assert client.recv(1) == b""
 
 
+def shards(keys, bucket):
+    rows = keys.execute_command("UNDERPIN.SHARD", "LIST")
+    rows = [dict(zip(it[::2], it[1::2], strict=True)) for it in rows]
+    return [it for it in rows if it[b"bucket"] == bucket]
+
+
 def problems(cluster):
     return " ".join(
         it["what"] for it in json.loads(cluster.http("GET", "/v1/status")[2])["problems"]

@@ -9,10 +9,14 @@ import shutil
 import pytest
 import redis
 from servers import Cluster, points, until
-from test_standby import archiver, await_new_point, follower
+from test_standby import archiver, await_new_point, follower, shards
 
 SEED = int(os.environ.get("STANDBY_SEED", 1))
 BUCKETS = [0, 1, "spread", "hashed", "carts"]
+
+
+def expect(status, answer):
+    assert answer[0] == status, answer
 
 
 class Churn:
@@ -22,7 +26,7 @@ class Churn:
         self.cluster, self.random, self.round = cluster, random.Random(SEED), 0
         cluster.run("bucket", "create", "spread", "--ordered")
         cluster.run("bucket", "create", "carts", "--leaderless")
-        cluster.s3("PUT", "files")
+        expect(200, cluster.s3("PUT", "files"))
         cluster.sql("CREATE DATABASE d")
         self.tree = cluster.tree()
 
@@ -30,7 +34,8 @@ class Churn:
         number, cluster, choose = self.round, self.cluster, self.random.randrange
         self.round += 1
         if number % 3 == 0:
-            cluster.run("bucket", "drop", "hashed", "--yes", code=None)
+            if number > 0:
+                cluster.run("bucket", "drop", "hashed")
             cluster.run("bucket", "create", "hashed", "--shards=2")
             cluster.redis(1).flushdb()
         for bucket in BUCKETS:
@@ -42,8 +47,7 @@ class Churn:
         keys.hset("large", mapping={choose(9_000): "x" * 200 for _ in range(2_000)})
         keys.hdel("large", *range(number * 50, number * 50 + 50))
         keys.set(f"expires:{number}", "", ex=3_600)
-        keys.persist(f"expires:{number - 1}")
-        self.change_shards(number)
+        assert keys.persist(f"expires:{number - 1}") == (number > 0)
 
         rows = ",".join(f"({n}, '{'y' * 100}')" for n in range(500))
         cluster.sql(
@@ -55,39 +59,44 @@ class Churn:
         if number > 0:
             cluster.sql(f"ALTER TABLE d.t{number - 1} ADD w INT DEFAULT {number}, ADD KEY (w)")
 
-        cluster.s3("PUT", f"files/{number}", self.random.randbytes(100_000))
-        cluster.s3("PUT", "files/replaced", self.random.randbytes(100_000))
-        copy = {"x-amz-copy-source": f"files/{number - 1}"}
-        cluster.s3("PUT", f"files/copy-{number}", headers=copy)
-        cluster.s3("DELETE", f"files/{number - 1}")
-        cluster.s3("DELETE", f"files/copy-{number - 2}")
+        expect(200, cluster.s3("PUT", f"files/{number}", self.random.randbytes(100_000)))
+        expect(200, cluster.s3("PUT", "files/replaced", self.random.randbytes(100_000)))
+        if number > 0:
+            copy = {"x-amz-copy-source": f"files/{number - 1}"}
+            expect(200, cluster.s3("PUT", f"files/copy-{number}", headers=copy))
+            expect(204, cluster.s3("DELETE", f"files/{number - 1}"))
+        if number > 2:
+            expect(204, cluster.s3("DELETE", f"files/copy-{number - 2}"))
 
-        if number % 2 == 0:
-            cluster.http("DELETE", "/v1/topics/again")
-        for topic in ["again", "kept"]:
-            cluster.http("POST", "/v1/topics", {"name": topic, "partitions": 2})
+        for bucket in [b"spread", b"_chunks", b"_sql"]:
+            until("the last change of shards", lambda it=bucket: self.change_shards(it, number))
+
+        if number % 2 == 0 and number > 0:
+            expect(200, cluster.http("DELETE", "/v1/topics/again"))
+        for topic, is_new in [("again", number % 2 == 0), ("kept", number == 0)]:
+            if is_new:
+                expect(200, cluster.http("POST", "/v1/topics", {"name": topic, "partitions": 2}))
             records = [{"value": f"{number}-{n}", "partition": n % 2} for n in range(10)]
-            assert (
-                cluster.http("POST", f"/v1/topics/{topic}/records", {"records": records})[0] == 200
-            )
+            expect(200, cluster.http("POST", f"/v1/topics/{topic}/records", {"records": records}))
         self.tree.create(f"/n{number}", b"data")
         if number > 1:
             self.tree.delete(f"/n{number - 2}")
         keys.execute_command("ACL", "SETUSER", f"user{number}", "~*", "+@read")
-        keys.execute_command("ACL", "DELUSER", f"user{number - 2}")
+        assert keys.acl_deluser(f"user{number - 2}") == (number > 1)
         schema = {"schema": json.dumps({"type": "fixed", "name": "f", "size": number + 1})}
-        assert cluster.http("POST", f"/subjects/s{number}/versions", schema)[0] == 200
+        expect(200, cluster.http("POST", f"/subjects/s{number}/versions", schema))
 
-    def change_shards(self, number):
+    def change_shards(self, bucket, number):
+        """Begins to split or merge the last shard, unless an earlier change is under way."""
         keys = self.cluster.redis()
-        for fields in keys.execute_command("UNDERPIN.SHARD", "LIST"):
-            shard = dict(zip(fields[::2], fields[1::2], strict=True))
-            if shard[b"bucket"] in (b"spread", b"_chunks", b"_sql") and self.random.random() < 0.5:
-                try:
-                    verb = "MERGE" if number % 3 == 2 else "SPLIT"
-                    keys.execute_command("UNDERPIN.SHARD", verb, shard[b"shard"])
-                except redis.ResponseError as refusal:
-                    print(refusal)
+        last = max(shards(keys, bucket), key=lambda it: it[b"from"])
+        split = ["SPLIT", last[b"shard"], last[b"from"] + b"5"]
+        try:
+            words = ["MERGE", last[b"shard"]] if number % 3 == 2 else split
+            return keys.execute_command("UNDERPIN.SHARD", *words)
+        except redis.ResponseError as refusal:
+            assert re.search("being (split|merged)|no shard with that number", str(refusal))
+            return False
 
 
 def contents(cluster):
