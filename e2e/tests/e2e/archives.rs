@@ -149,6 +149,12 @@ fn deep_a_switchover_loses_nothing() {
 
 #[test]
 #[ignore = "deep tier"]
+fn deep_a_standby_keeps_and_names_a_key_that_the_archive_leaves_out() {
+    succeed(&mut pytest(&["test_left_out.py"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
 fn deep_a_standby_equals_a_restore() {
     succeed(&mut pytest(&["test_standby_copy.py"]));
 }

@@ -189,6 +189,11 @@ impl Keeper {
             let help = "remove the cause, and it goes on by itself";
             found.push(problem(false, format!("the standby's follower fails: {why}"), help));
         }
+        let stale = progress["stale"].as_array().filter(|_| state == State::Standby);
+        found.extend(stale.into_iter().flatten().filter_map(Value::as_str).map(|key| {
+            let what = format!("the archive has left out {key}, so it is stale in this standby");
+            problem(false, what, "on the primary, acknowledge the stream's pending entries")
+        }));
         *locked(&self.problems.0) = found;
     }
 

@@ -15,6 +15,7 @@
 //! | `layers`, `series` | a shard's keys, and a service's blocks, from one point to the next |
 //! | `collections` | the unchanged pieces of a large collection |
 //! | `tracker`, `shards` | which keys have changed, and copying those |
+//! | `left_out` | the keys that a node would not give out |
 //! | `archiver` | making one point |
 //! | `metrics`, `status`, `scrub`, `run` | `archive run` |
 //! | `restore`, `inspect` | `archive restore`; `list` and `verify` |
@@ -30,6 +31,7 @@ pub(crate) mod frames;
 mod inspect;
 mod intact;
 mod layers;
+mod left_out;
 mod location;
 mod metrics;
 mod packs;

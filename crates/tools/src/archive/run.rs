@@ -344,7 +344,7 @@ impl Runner<'_> {
         (metrics.current_ms, metrics.oldest_ms) = (prepared.began_ms, prepared.oldest_ms);
         metrics.pause_ms_max = metrics.pause_ms_max.max(prepared.pause_ms);
         drop(metrics);
-        if is_last && newest.older.is_empty() && self.fencing.seal(newest)? {
+        if is_last && newest.older.is_empty() && self.fencing.seal(&archiver.head)? {
             self.end = Some(put("the archive is sealed for a switchover"));
             return Ok(());
         }

@@ -6,16 +6,17 @@
 use super::catalog::{Catalog, Name, Stream};
 use super::collections::Known;
 use super::layers::LayerWriter;
+use super::left_out;
 use super::packs::Packs;
 use super::tracker::Hint;
-use crate::backup::file::{Key, SLICE, STRING, TOMBSTONE};
+use crate::backup::file::{Key, SLICE, STRING, TOMBSTONE, UNREADABLE};
 use crate::backup::snapshot_read::{Shard, SnapshotRead, place};
 use base::Bytes;
 use base::codec::{Reader, Writer};
 use client::Client;
 use cmdline::progress::Progress;
 use kit::cli::report::Failed;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -46,6 +47,7 @@ struct Output {
     /// The places of the first and the last key in its earlier layers, and in this one.
     hull: Option<RangeInclusive<Bytes>>,
     added: Option<RangeInclusive<Bytes>>,
+    left_out: BTreeSet<Bytes>,
     layer: LayerWriter,
 }
 
@@ -70,8 +72,8 @@ impl Copier<'_, '_> {
     /// Gives a shard a new base.
     pub fn copy_whole(&mut self, shard: Shard) -> Result<(), Failed> {
         let layer = LayerWriter::new(self.database, Vec::new(), <_>::default());
-        let (mut output, of) =
-            (Output { shard, hull: None, added: None, layer }, (shard, self.database as u16));
+        let mut output = Output { shard, hull: None, added: None, left_out: <_>::default(), layer };
+        let of = (shard, self.database as u16);
         let Copier { snapshot, client, packs, progress, observe, .. } = self;
         snapshot.copy(client, of, &mut |key| output.push(of.1, key, packs, progress, observe))?;
         self.finish(output)
@@ -86,7 +88,8 @@ impl Copier<'_, '_> {
         let name = self.name(shard);
         let (stream, known) = (&self.catalog[&name], self.known.remove(&name).unwrap_or_default());
         let layer = LayerWriter::new(self.database, stream.segments.clone(), known);
-        let mut output = Output { shard, hull: hull(stream), added: None, layer };
+        let left_out = left_out::of_shard(stream).collect();
+        let mut output = Output { shard, hull: hull(stream), added: None, left_out, layer };
         let (mut batch, mut bytes) = (Vec::new(), 0);
         for (place, hint) in changed {
             batch.push((place, *hint));
@@ -142,6 +145,7 @@ impl Copier<'_, '_> {
         let ends = || output.hull.iter().chain(&output.added).flat_map(|it| [it.start(), it.end()]);
         let mut note = Writer::new();
         ends().min().into_iter().chain(ends().max()).for_each(|place| note.blob(place));
+        output.left_out.iter().for_each(|key| note.blob(key));
         self.catalog
             .insert(self.name(output.shard), Arc::new(Stream { note: note.finish(), segments }));
         Ok(())
@@ -161,6 +165,10 @@ impl Output {
         let first = self.added.take().map_or_else(|| last.clone(), |added| added.into_inner().0);
         self.added = Some(first..=last);
         progress.add((key.kind != SLICE).into(), 0);
+        match key.kind {
+            UNREADABLE => self.left_out.insert(key.key.clone()),
+            _ => self.left_out.remove(&key.key),
+        };
         observe(&key)?;
         self.layer.push(packs, key)
     }

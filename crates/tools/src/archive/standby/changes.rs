@@ -3,7 +3,7 @@
 use crate::archive::catalog::Segment;
 use crate::archive::layers::Merge;
 use crate::archive::store::Archive;
-use crate::backup::file::{Key, SLICE, SLICES_END, TOMBSTONE, UNREADABLE};
+use crate::backup::file::{Key, SLICE, SLICES_END, TOMBSTONE};
 use crate::backup::snapshot_read::place;
 use base::Bytes;
 use kit::cli::report::Failed;
@@ -40,7 +40,8 @@ impl<'a> Changes<'a> {
         Ok(Changes { old: side(old)?, new: side(new)?, is_first: old.is_empty() })
     }
 
-    /// The next entry to store, or a tombstone. A collection in slices comes whole.
+    /// The next entry that is new, or a tombstone. A collection in slices comes whole. An unreadable
+    /// key exists, and a standby may have an older value of it.
     pub fn next(&mut self) -> Result<Option<Key>, Failed> {
         loop {
             let order = match (&self.old.head, &self.new.head) {
@@ -56,8 +57,8 @@ impl<'a> Changes<'a> {
             let new = if order.is_ge() { self.new.take()? } else { None };
             match (old, new) {
                 (Some(old), Some(new)) if old == new && new.kind != SLICES_END => {}
-                (_, Some(new)) if !is_absent(&new) => return Ok(Some(new)),
-                (Some(old), None) if is_absent(&old) => {}
+                (_, Some(new)) if new.kind != TOMBSTONE => return Ok(Some(new)),
+                (Some(old), None) if old.kind == TOMBSTONE => {}
                 (_, Some(Key { key, .. })) | (Some(Key { key, .. }), None) if !self.is_first => {
                     let value = Bytes::new();
                     return Ok(Some(Key { key, kind: TOMBSTONE, ends_at_ms: None, value }));
@@ -73,10 +74,6 @@ impl Side<'_> {
         let next = self.merge.next()?.map(|key| (place(self.database, &key.key), key));
         Ok(std::mem::replace(&mut self.head, next).map(|(_, key)| key))
     }
-}
-
-fn is_absent(key: &Key) -> bool {
-    matches!(key.kind, TOMBSTONE | UNREADABLE)
 }
 
 /// Whether this is the same layer. It may have given up frames of collections that a later one has.

@@ -16,7 +16,8 @@ use std::time::Duration;
 /// The services' parts of a promotion visit every table and topic.
 const CHANGE_MAX: Duration = Duration::from_secs(600);
 
-/// How far a standby has come. The nodes show `location`, the point's `began_ms` and `failure`.
+/// How far a standby has come. The nodes show `location`, the point's `began_ms`, `failure`
+/// and `stale`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
@@ -31,6 +32,8 @@ pub struct Record {
     /// Set while an earlier copy is being deleted.
     pub is_clearing: bool,
     pub failure: Option<String>,
+    /// The keys that the last point has [left out](crate::archive::left_out).
+    pub stale: Vec<String>,
     /// By how much the time of the last point that was followed lay ahead of the standby's clocks.
     pub lead_ms: u64,
     /// Set once a promotion is decided.

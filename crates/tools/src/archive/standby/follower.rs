@@ -12,7 +12,7 @@ use crate::archive::frames::{damaged, is_damage};
 use crate::archive::point::{self, Point};
 use crate::archive::restore::PointSource;
 use crate::archive::store::{Archive, State};
-use crate::archive::{LATEST, show_time};
+use crate::archive::{LATEST, left_out, show_time};
 use crate::backup::file::USERS;
 use crate::backup::journal::Journal;
 use crate::backup::secrets::Secrets;
@@ -289,6 +289,7 @@ impl<'a> Follower<'a> {
         self.record.next = Some((mark.clone(), done, VERSION.into()));
         self.save()?;
         let mut writer = self.writer(&new.point);
+        writer.left_out = left_out::of_point(new);
         if done == 0 {
             writer.change_buckets(&old.point.buckets, &new.point.buckets)?;
         }
@@ -303,6 +304,11 @@ impl<'a> Follower<'a> {
             self.record.lead_ms = new.point.ended_ms.saturating_sub(mark.seen_ms);
         }
         let before = self.record.clone();
+        self.record.stale = left_out::names(new);
+        for key in self.record.stale.iter().filter(|key| !before.stale.contains(key)) {
+            let remedy = left_out::REMEDY;
+            say(&format!("warning: the archive has left out {key}, so it is stale here; {remedy}"));
+        }
         (self.record.point, self.record.next) = (Some(mark), None);
         self.save().inspect_err(|_| self.record = before)?;
         put(&format!("point {} of {time} is applied", new.point.number)).map(|()| Found::Point)

@@ -4,13 +4,12 @@
 //! | --- | --- |
 //! | `switchover/ID` | no node serves clients, so the next point of this archive is the last |
 //! | `sealed/ID` | its seal has fenced the cluster, and does not do so again |
-//! | `lossless/ID` | the archive may have this cluster's own seal, which says that nothing is lost |
+//! | `lossless/ID` | the archive may have this cluster's own seal, which says that nothing is lost but the keys on the value's lines |
 
 use super::{Switchover, Unfence, cluster};
-use crate::archive::point::Point;
 use crate::archive::status::ids_at;
-use crate::archive::store::Archive;
-use crate::archive::{LATEST, LocationArgs};
+use crate::archive::store::{self, Archive};
+use crate::archive::{LATEST, LocationArgs, left_out};
 use crate::backup::buckets;
 use client::{Client, Command, Options, Value};
 use cmdline::Done;
@@ -60,8 +59,9 @@ impl<'a> Fencing<'a> {
     }
 
     /// Seals the archive behind its last point, unless the switchover has been given up.
-    pub fn seal(&mut self, last: &Point) -> Result<bool, Failed> {
-        set(&mut self.own, "lossless", &self.id)?;
+    pub fn seal(&mut self, head: &store::State) -> Result<bool, Failed> {
+        set(&mut self.own, "lossless", &self.id, &left_out::names(head).join("\n"))?;
+        let last = &head.point;
         let is_sealed =
             self.is_switching_over()? && self.archive.seal(last, Some(&last.cluster))?;
         if is_sealed { self.fence().map(|()| true) } else { Ok(false) }
@@ -71,7 +71,7 @@ impl<'a> Fencing<'a> {
     pub fn fence(&mut self) -> Done {
         if !has(&mut self.own, "sealed", &self.id)? {
             cluster::change(&self.session, (State::Open, State::Fenced), None)?;
-            set(&mut self.own, "sealed", &self.id)?;
+            set(&mut self.own, "sealed", &self.id, "")?;
         }
         delete(&mut self.own, &format!("switchover/{}", self.id))
     }
@@ -96,7 +96,7 @@ pub fn switchover(args: &Switchover) -> Done {
     let mut active = None;
     for id in ids {
         if !was_open && has(&mut own, "sealed", &id)? {
-            return put(SEALED);
+            return report_seal(&mut own, &id);
         }
         active = has(&mut own, "lease", &id)?.then_some(id).or(active);
     }
@@ -114,7 +114,7 @@ pub fn switchover(args: &Switchover) -> Done {
             Failed::new(Exit::Unavailable, what).help("start it or remove it, and try again")
         );
     }
-    set(&mut own, "switchover", &id)?;
+    set(&mut own, "switchover", &id, "")?;
     say(
         "the primary serves no clients; waiting for its last point. To give up: underpin standby unfence",
     );
@@ -129,7 +129,18 @@ pub fn switchover(args: &Switchover) -> Done {
     if !has(&mut own, "sealed", &id)? {
         return Err(Failed::new(Exit::Conflict, "the switchover was given up"));
     }
-    put(SEALED)
+    report_seal(&mut own, &id)
+}
+
+/// Fails if the last point has left out keys, while the switchover can still be given up.
+fn report_seal(own: &mut Client, id: &str) -> Done {
+    let keys =
+        own.call(&Command::read(["GET", &format!("lossless/{id}")])).map_err(Failed::call)?;
+    let Some(keys) = keys.text().filter(|keys| !keys.is_empty()) else { return put(SEALED) };
+    let what = "the archive is sealed, but has left out keys whose last writes a promotion loses";
+    let failed = keys.lines().fold(Failed::new(Exit::No, what), |it, key| it.line("key", key));
+    let remedy = left_out::REMEDY;
+    Err(failed.help(format!("to keep them, run `underpin standby unfence`; then, {remedy}")))
 }
 
 /// Opens a fenced primary.
@@ -202,7 +213,7 @@ fn has(own: &mut Client, what: &str, id: &str) -> Result<bool, Failed> {
     Ok(found.map_err(Failed::call)?.integer() == Some(1))
 }
 
-fn set(own: &mut Client, what: &str, id: &str) -> Done {
-    let set = Command::repeatable(["SET", &format!("{what}/{id}"), ""]);
+fn set(own: &mut Client, what: &str, id: &str, value: &str) -> Done {
+    let set = Command::repeatable(["SET", &format!("{what}/{id}"), value]);
     own.call(&set).map(drop).map_err(Failed::call)
 }

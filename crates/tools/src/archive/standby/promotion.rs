@@ -47,7 +47,8 @@ pub fn promote(args: &Promote, hooks: &Hooks) -> Done {
         Ok::<_, Failed>(follower)
     };
     if standing == State::Open {
-        return opening::conclude(&mut take_over(&options, standing)?, &args.connect.flags());
+        opening::conclude(&mut take_over(&options, standing)?, &args.connect.flags())?;
+        return name_stale(&record);
     }
     let mut promotion = match record.promotion {
         Some(decided) if (decided == Promotion::Drill) == args.drill => decided,
@@ -89,6 +90,9 @@ pub fn promote(args: &Promote, hooks: &Hooks) -> Done {
     opening::conclude(&mut follower, &args.connect.flags())?;
     let time = show_time(older.iter().map(|it| it.1).fold(began_ms, u64::min));
     put(&match promotion {
+        Promotion::Switchover if !follower.record.stale.is_empty() => {
+            format!("promoted at point {number}")
+        }
         Promotion::Switchover => {
             format!("promoted at point {number}; no write is lost")
         }
@@ -98,7 +102,18 @@ pub fn promote(args: &Promote, hooks: &Hooks) -> Done {
         Promotion::Failover => {
             format!("promoted at point {number}; the primary's writes since {time} may be lost")
         }
-    })
+    })?;
+    name_stale(&follower.record)
+}
+
+fn name_stale(record: &Record) -> Done {
+    if record.stale.is_empty() {
+        return Ok(());
+    }
+    let what =
+        "the cluster is open, but the keys that the archive has left out are stale or missing";
+    let failed = Failed::new(Exit::No, what);
+    Err(record.stale.iter().fold(failed, |failed, key| failed.line("key", key)))
 }
 
 /// Checks that the standby may take over, and seals the archive unless this is a drill.

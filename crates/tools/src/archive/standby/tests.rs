@@ -5,7 +5,7 @@ use crate::archive::layers::{self, LayerWriter};
 use crate::archive::packs::Packs;
 use crate::archive::point::Point;
 use crate::archive::store::Archive;
-use crate::backup::file::{Key, SLICE, SLICES_END, STRING, TOMBSTONE};
+use crate::backup::file::{Key, SLICE, SLICES_END, STRING, TOMBSTONE, UNREADABLE};
 use crate::backup::snapshot_read::place;
 use base::{Bytes, Random};
 use std::collections::BTreeMap;
@@ -32,6 +32,7 @@ fn the_changes_between_states_lead_to_the_newer_one_through_merges_and_new_bases
             let kinds = match random.below(100) {
                 0 => &[SLICE, SLICE, SLICES_END][..],
                 1..30 => &[TOMBSTONE],
+                30..40 => &[UNREADABLE],
                 _ => &[STRING],
             };
             let value = |kind| if kind == SLICES_END { String::new() } else { round.to_string() };

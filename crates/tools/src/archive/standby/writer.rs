@@ -6,9 +6,10 @@
 use super::changes::Changes;
 use super::plan::{Layers, Step};
 use crate::archive::catalog::Extent;
+use crate::archive::left_out::LeftOut;
 use crate::archive::packs::Frames;
 use crate::archive::store::Archive;
-use crate::backup::file::{Bucket, Key, Part, TOMBSTONE};
+use crate::backup::file::{Bucket, Key, Part, TOMBSTONE, UNREADABLE};
 use crate::backup::keys::{Block, client_of};
 use crate::backup::{DATABASES, Hooks, Replicas, Writing, buckets, hooks, rows, sliced};
 use base::Bytes;
@@ -16,7 +17,7 @@ use client::{Client, Command, Options, Value};
 use cmdline::Done;
 use cmdline::session::Session;
 use kit::backup::{Backup, Follower, Row, Rows};
-use kit::cli::report::{Exit, Failed};
+use kit::cli::report::{Exit, Failed, say};
 use kit::restore::{Link, Role, UNFINISHED};
 use std::collections::BTreeMap;
 
@@ -32,6 +33,8 @@ pub struct Writer<'a> {
     options: &'a Options,
     session: &'a Session,
     writing: Writing,
+    /// The keys whose copies stay as they are, even if they have moved to another shard.
+    pub left_out: LeftOut,
 }
 
 /// Called before each write. A failure ends the step.
@@ -78,7 +81,7 @@ impl<'a> Writer<'a> {
         let mut writing = Writing::new(options.clone());
         let all = known.iter().cloned().chain([buckets::of_service(buckets::OWN)]);
         writing.buckets = all.map(|bucket| (bucket.number, bucket)).collect();
-        Writer { archive, hooks, options, session, writing }
+        Writer { archive, hooks, options, session, writing, left_out: LeftOut::new() }
     }
 
     /// Drops, creates and changes buckets.
@@ -123,13 +126,16 @@ impl<'a> Writer<'a> {
             }
             Step::Delete(layers) | Step::Store(layers) => {
                 let (mut changes, mut block) = (layers.changes(self.archive)?, Block::default());
-                let mut write = |keys| check().and_then(|()| self.write(layers.database, keys));
                 while let Some(key) = changes.next()? {
-                    if (key.kind == TOMBSTONE) == matches!(step, Step::Delete(_)) {
-                        block.push(key).map_or(Ok(()), &mut write)?;
+                    if (key.kind == TOMBSTONE) == matches!(step, Step::Delete(_))
+                        && !self.is_left_out(layers.database, &key)
+                        && let Some(keys) = block.push(key)
+                    {
+                        check().and_then(|()| self.write(layers.database, keys))?;
                     }
                 }
-                block.take().map_or(Ok(()), write)
+                let Some(keys) = block.take() else { return Ok(()) };
+                check().and_then(|()| self.write(layers.database, keys))
             }
             Step::Leaderless { database, removed, added } => {
                 self.replace_blocks(*database, (removed, added), check)
@@ -186,6 +192,15 @@ impl<'a> Writer<'a> {
             );
         }
         Ok(rows)
+    }
+
+    fn is_left_out(&self, database: u32, key: &Key) -> bool {
+        let is_listed = self.left_out.contains(&(database, key.key.clone()));
+        // The archiver of release 0.3 lists none.
+        if key.kind == UNREADABLE && !is_listed {
+            say(&format!("warning: the archive has left out the key {}", key.key.escape_ascii()));
+        }
+        is_listed || key.kind == UNREADABLE
     }
 
     fn backup(&self, kind: u8) -> Result<&'static Backup, Failed> {
