@@ -8,6 +8,7 @@
 //! | [`connect`] | the connection flags |
 //! | [`address`] | Redis URLs |
 //! | [`remote`], [`session`] | how a command reaches a node's HTTP port |
+//! | [`http`] | single requests to other ports, and a command's own HTTP port |
 //! | [`tree`] | the connection flags and errors of the coordination tree |
 //! | [`progress`] | progress bars |
 //! | [`text`] | text files in any encoding of Unicode |
@@ -16,6 +17,7 @@
 pub mod address;
 pub mod connect;
 pub mod descriptors;
+pub mod http;
 pub mod logs;
 pub mod progress;
 pub mod remote;

@@ -1,6 +1,6 @@
 //! Texts that people write and save, in Unicode however it is saved.
 
-use encoding_rs::{Encoding, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use std::io::{Error, ErrorKind};
 use std::path::Path;
 
@@ -11,18 +11,13 @@ pub fn read(path: &Path) -> std::io::Result<String> {
 
 /// The same for the bytes of a file.
 pub fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
-    let marked = Encoding::for_bom(&bytes).map(|(encoding, _)| encoding);
-    if let Some(encoding) = marked.or_else(|| without_mark(&bytes)) {
-        let (text, _, wrong) = encoding.decode(&bytes);
-        let whole = (!wrong).then(|| text.into_owned());
-        return whole.ok_or_else(|| Error::new(ErrorKind::InvalidData, "it has no valid Unicode"));
+    let (text, encoding, is_wrong) = without_mark(&bytes).unwrap_or(UTF_8).decode(&bytes);
+    if !is_wrong {
+        return Ok(text.into_owned());
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-        let what = format!("line {line} is not valid UTF-8; save the file as UTF-8");
-        Error::new(ErrorKind::InvalidData, what)
-    })
+    let line = 1 + text.chars().take_while(|it| *it != '\u{fffd}').filter(|it| *it == '\n').count();
+    let what = format!("line {line} is not valid {}; save the file as UTF-8", encoding.name());
+    Err(Error::new(ErrorKind::InvalidData, what))
 }
 
 /// UTF-16 without a mark: one of every two bytes is zero.

@@ -86,3 +86,8 @@ pub mod handle {
 /// Marks a request that a service sends to an address that a client chose. Every node's HTTP and
 /// gRPC listeners refuse such requests, under whichever name or proxy they arrive.
 pub const OUTBOUND_HEADER: &str = "underpin-outbound";
+
+/// Bytes as lower-case hexadecimal digits.
+pub fn hex(bytes: &[u8]) -> String {
+    hex_simd::encode_to_string(bytes, hex_simd::AsciiCase::Lower)
+}

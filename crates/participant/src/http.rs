@@ -5,22 +5,12 @@ use std::time::Duration;
 pub use ureq::Agent;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 
-/// Where systems keep the authorities that they trust: Debian, Fedora, SUSE, Alpine.
-const SYSTEM_AUTHORITIES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// A client that follows no redirects and returns every status as an answer. It trusts the
 /// authorities in the file that `SSL_CERT_FILE` names, or else the system's.
 pub fn agent(timeout: Duration) -> Agent {
-    let pem = match std::env::var_os("SSL_CERT_FILE") {
-        Some(file) => std::fs::read(file).ok(),
-        None => SYSTEM_AUTHORITIES.iter().find_map(|file| std::fs::read(file).ok()),
-    };
-    let pem = pem.unwrap_or_default();
+    let named = std::env::var_os("SSL_CERT_FILE").map(Into::into);
+    let file = named.or_else(|| openssl_probe::probe().cert_file);
+    let pem = file.and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
     let authorities = parse_pem(&pem).filter_map(|item| match item {
         Ok(PemItem::Certificate(certificate)) => Some(certificate),
         _ => None,

@@ -162,7 +162,7 @@ fn xid(dialect: Dialect, call: &Call) -> Result<String> {
         let message = "in XA, gid and branch_id have at most 64 bytes, and branch_id no colon";
         return Err(Error::Invalid(message.into()));
     }
-    let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let hex = |text: &str| hex_simd::encode_to_string(text, hex_simd::AsciiCase::Lower);
     Ok(match dialect {
         Dialect::MySql => format!("X'{}', X'{}', {FORMAT_ID}", hex(gid), hex(branch)),
         Dialect::Postgres => {

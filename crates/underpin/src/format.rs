@@ -117,5 +117,5 @@ pub fn draw_cluster() -> Result<ClusterId, Failed> {
 
 /// A new cluster's secret.
 pub fn draw_secret() -> Result<String, Failed> {
-    Ok(random::<32>()?.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(kit::hex(&random::<32>()?))
 }

@@ -4,10 +4,9 @@ use crate::cli::Done;
 use crate::config::{Address, Loaded, Sources};
 use crate::connect::{Connect, listener_port};
 use crate::report::{Exit, Failed, put, say};
+use axum::http::{Request, StatusCode};
 use client::Client;
-use std::io::{Read, Write};
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// Say in one line whether a node is ready; the exit code is 0 if it is
 ///
@@ -33,10 +32,11 @@ pub struct Args {
 pub fn run(args: &Args) -> Done {
     let address = address(args)?;
     let (path, good) = if args.live { ("/livez", "alive") } else { ("/readyz", "ready") };
-    let answer = ask(&address, path, args.connect.timeout()).map_err(|why| {
+    let request = Request::get(format!("http://{address}{path}"));
+    let answer = cmdline::http::ask(request, "", args.connect.timeout()).map_err(|why| {
         Failed::new(Exit::Unavailable, format!("{address} does not answer: {why}"))
     })?;
-    match check_answer(&answer) {
+    match check_answer(answer.status(), &String::from_utf8_lossy(answer.body())) {
         Ok(()) => put(good),
         Err(why) => Err(Failed::new(Exit::Unavailable, format!("not {good}: {why}"))),
     }
@@ -81,28 +81,9 @@ fn of_endpoint(connect: &Connect) -> Result<Address, Failed> {
     Ok(Address { port: port.unwrap_or(7480), ..address })
 }
 
-/// The whole answer to a GET.
-fn ask(address: &Address, path: &str, timeout: Duration) -> Result<String, String> {
-    let text = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
-        std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut => "not in time".to_owned(),
-        _ => error.to_string(),
-    };
-    let mut stream =
-        client::tcp::connect((address.host.as_str(), address.port), timeout).map_err(text)?;
-    stream.set_read_timeout(Some(timeout)).map_err(text)?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).map_err(text)?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).map_err(text)?;
-    Ok(answer)
-}
-
 /// What an answer says; why not, if the node is not well.
-fn check_answer(answer: &str) -> Result<(), String> {
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((answer, ""));
-    let status = head.lines().next().unwrap_or_default();
-    if status.split(' ').nth(1) == Some("200") {
+fn check_answer(status: StatusCode, body: &str) -> Result<(), String> {
+    if status == StatusCode::OK {
         return Ok(());
     }
     let mut reasons = body.lines().filter_map(|line| line.strip_prefix("[-] "));
@@ -119,14 +100,14 @@ mod tests {
 
     #[test]
     fn the_first_reason_is_told() {
-        assert_eq!(check_answer("HTTP/1.1 200 OK\r\n\r\nok\n"), Ok(()));
-        let bad = "HTTP/1.1 503 Service Unavailable\r\n\r\n[+] n1 answers\n[-] n1 shard s1 (meta): no \
+        assert_eq!(check_answer(StatusCode::OK, "ok\n"), Ok(()));
+        let bad = "[+] n1 answers\n[-] n1 shard s1 (meta): no \
                    leader is known\n[-] n1 shard s2 (kv): no leader is known\nreadyz failed\n";
         let why = "n1 shard s1 (meta): no leader is known (and 1 more)";
-        assert_eq!(check_answer(bad), Err(why.to_owned()));
+        assert_eq!(check_answer(StatusCode::SERVICE_UNAVAILABLE, bad), Err(why.to_owned()));
         assert_eq!(
-            check_answer("HTTP/1.1 404 Not Found\r\n\r\n"),
-            Err("it answered `HTTP/1.1 404 Not Found`".into())
+            check_answer(StatusCode::NOT_FOUND, ""),
+            Err("it answered `404 Not Found`".into())
         );
     }
 }

@@ -9,11 +9,11 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use kit::Denied;
+use kit::metrics::Family;
 use runtime::Metrics;
 use runtime::metrics::{BOUNDS_US, Histogram};
 use runtime::usage;
 use std::collections::BTreeMap;
-use std::fmt::{Display, Write};
 use std::sync::Arc;
 
 const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -26,7 +26,7 @@ pub(crate) async fn all(State(site): State<Arc<Site>>, head: Parts) -> Response 
     }
     let mut page = Page::default();
     for (name, kind, help, value) in crate::process::facts(site.since_ms) {
-        Page::sample(page.family(name, kind, help), name, &[], value);
+        page.family(name, kind, help).sample(&[], value);
     }
     for cluster in &site.nodes {
         let node = cluster.node().to_string();
@@ -66,7 +66,7 @@ async fn authorize(site: &Site, head: &Parts) -> Result<(), Denied> {
 /// stand together.
 #[derive(Default)]
 struct Page {
-    families: BTreeMap<&'static str, (&'static str, &'static str, String)>,
+    families: BTreeMap<&'static str, Family>,
 }
 
 impl Page {
@@ -75,18 +75,8 @@ impl Page {
         name: &'static str,
         kind: &'static str,
         help: &'static str,
-    ) -> &mut String {
-        &mut self.families.entry(name).or_insert((kind, help, String::new())).2
-    }
-
-    fn sample(out: &mut String, name: &str, labels: &[(&str, &str)], value: impl Display) {
-        out.push_str(name);
-        for (at, (label, value)) in labels.iter().enumerate() {
-            let open = if at == 0 { '{' } else { ',' };
-            let _ = write!(out, "{open}{label}=\"{}\"", escaped(value));
-        }
-        let close = if labels.is_empty() { "" } else { "}" };
-        let _ = writeln!(out, "{close} {value}");
+    ) -> &mut Family {
+        self.families.entry(name).or_insert_with(|| Family::new(name, kind, help))
     }
 
     fn counter(
@@ -96,7 +86,7 @@ impl Page {
         labels: &[(&str, &str)],
         value: u64,
     ) {
-        Page::sample(self.family(name, "counter", help), name, labels, value);
+        self.family(name, "counter", help).sample(labels, value);
     }
 
     fn gauge(
@@ -106,7 +96,7 @@ impl Page {
         labels: &[(&str, &str)],
         value: impl Into<u64>,
     ) {
-        Page::sample(self.family(name, "gauge", help), name, labels, value.into());
+        self.family(name, "gauge", help).sample(labels, value.into());
     }
 
     fn histogram(&mut self, name: &'static str, help: &'static str, node: &str, it: &Histogram) {
@@ -120,24 +110,14 @@ impl Page {
         labels: &[(&str, &str)],
         it: &Histogram,
     ) {
-        let out = self.family(name, "histogram", help);
-        let counts = it.cumulative();
-        let bounds = BOUNDS_US.iter().map(|&us| seconds(us * 1_000)).chain(["+Inf".into()]);
-        for (bound, count) in bounds.zip(counts) {
-            let labels = [labels, &[("le", &*bound)]].concat();
-            Page::sample(out, &format!("{name}_bucket"), &labels, count);
-        }
+        let (bounds, mut below) = (BOUNDS_US.map(|us| seconds(us * 1_000)), 0);
+        let counts = it.cumulative().map(|count| count - std::mem::replace(&mut below, count));
         let sum = seconds(it.sum().as_nanos() as u64);
-        Page::sample(out, &format!("{name}_sum"), labels, sum);
-        Page::sample(out, &format!("{name}_count"), labels, counts[BOUNDS_US.len()]);
+        self.family(name, "histogram", help).histogram(labels, bounds, counts, sum);
     }
 
     fn finish(self) -> String {
-        let mut page = String::new();
-        for (name, (kind, help, samples)) in self.families {
-            let _ = write!(page, "# HELP {name} {help}\n# TYPE {name} {kind}\n{samples}");
-        }
-        page
+        self.families.values().map(Family::text).collect()
     }
 }
 
@@ -173,7 +153,7 @@ impl Page {
             ),
         ] {
             let longest = seconds(turn.max().as_nanos() as u64);
-            Page::sample(self.family(name, "gauge", help), name, &[("node", node)], longest);
+            self.family(name, "gauge", help).sample(&[("node", node)], longest);
         }
         self.counter(
             "underpin_elections_won_total",
@@ -203,7 +183,7 @@ impl Page {
             "underpin_cache_evicted_keys_total",
             "Keys that the node has evicted from a cache, in the shards that it has led.",
         );
-        Page::sample(self.family(name, "counter", help), name, &labels, cache.evicted_keys);
+        self.family(name, "counter", help).sample(&labels, cache.evicted_keys);
     }
 
     fn counted_of_clients(&mut self, node: &str, metrics: &Metrics) {
@@ -267,7 +247,7 @@ impl Page {
         let name = "underpin_io_threads_cpu_seconds_total";
         let help = "Processor time that the I/O threads have used together.";
         let used = seconds(metrics.io_threads_cpu_ns.get());
-        Page::sample(self.family(name, "counter", help), name, &[("node", node)], used);
+        self.family(name, "counter", help).sample(&[("node", node)], used);
     }
 
     fn counted_of_peers(&mut self, node: &str, metrics: &Metrics) {
@@ -370,10 +350,10 @@ impl Page {
         let labels = [("node", node)];
         let uptime = seconds(status.uptime_ms * 1_000_000);
         let out = self.family("underpin_uptime_seconds", "gauge", "Time since the node started.");
-        Page::sample(out, "underpin_uptime_seconds", &labels, uptime);
+        out.sample(&labels, uptime);
         let out = self.family("underpin_info", "gauge", "The version, as a label.");
         let info = [("node", node), ("version", &*status.version)];
-        Page::sample(out, "underpin_info", &info, 1);
+        out.sample(&info, 1);
         self.gauge(
             "underpin_disk_full",
             "1 if writes are refused because the disk is full.",
@@ -390,24 +370,24 @@ impl Page {
             "underpin_damaged_segments_total",
             "Segment files of topics that were found damaged. Each is fetched again from a replica.",
         );
-        Page::sample(self.family(name, "counter", help), name, &labels, status.damaged_segments);
+        self.family(name, "counter", help).sample(&labels, status.damaged_segments);
         let (name, help) = (
             "underpin_expiry_lag_seconds",
             "How long the oldest expired key has waited for its deletion, in the shards that the node leads.",
         );
         let lag = seconds(status.expiry_lag_ms.saturating_mul(1_000_000));
-        Page::sample(self.family(name, "gauge", help), name, &labels, lag);
+        self.family(name, "gauge", help).sample(&labels, lag);
         let (name, help) = (
             "underpin_evicted_keys_total",
             "Keys that the node has evicted from caches, in the shards that it has led.",
         );
-        Page::sample(self.family(name, "counter", help), name, &labels, status.evicted_keys);
+        self.family(name, "counter", help).sample(&labels, status.evicted_keys);
         status.caches.iter().for_each(|cache| self.cache(node, cache));
         let (name, help) = (
             "underpin_rows_visited_total",
             "Rows that range reads have visited, deleted ones too.",
         );
-        Page::sample(self.family(name, "counter", help), name, &labels, status.rows_visited);
+        self.family(name, "counter", help).sample(&labels, status.rows_visited);
         self.gauge(
             "underpin_requests_waiting",
             "Requests waiting in the node.",
@@ -499,7 +479,7 @@ impl Page {
             "The furthest that an ID's timestamp was ahead of the clock.",
         );
         let borrowed = seconds(ids.borrowed_ms * 1_000_000);
-        Page::sample(out, "underpin_ids_borrowed_seconds_max", labels, borrowed);
+        out.sample(labels, borrowed);
     }
 
     fn peers(&mut self, node: &str, status: &Status) {
@@ -519,7 +499,7 @@ impl Page {
                     "How far the peer's wall clock is ahead of this node's.",
                 );
                 let offset = offset_ms as f64 / 1_000.0;
-                Page::sample(out, "underpin_peer_clock_offset_seconds", &labels, offset);
+                out.sample(&labels, offset);
             }
         }
     }
@@ -569,11 +549,6 @@ impl Page {
 fn seconds(ns: u64) -> String {
     let text = format!("{}.{:09}", ns / 1_000_000_000, ns % 1_000_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_string()
-}
-
-/// A label's value as the format wants it.
-fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 #[cfg(test)]

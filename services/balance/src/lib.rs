@@ -27,7 +27,6 @@
 mod address;
 mod api;
 mod cli;
-pub mod client;
 pub mod cluster;
 pub mod config;
 mod dns;

@@ -101,13 +101,11 @@ pub fn due_at(time_ms: u64) -> String {
 }
 
 fn encode_position(entry: &Entry) -> String {
-    entry.0.iter().map(|byte| format!("{byte:02x}")).collect()
+    kit::hex(&entry.0)
 }
 
 fn decode_position(position: &str) -> Result<Entry> {
-    let byte = |at| u8::from_str_radix(position.get(at..at + 2)?, 16).ok();
-    let bytes: Option<Vec<u8>> = (0..position.len()).step_by(2).map(byte).collect();
-    let bytes = bytes.filter(|bytes| bytes.len() <= 256);
+    let bytes = hex_simd::decode_to_vec(position).ok().filter(|bytes| bytes.len() <= 256);
     let problem = "is not the next_position of an earlier page";
     bytes.map(|bytes| Entry(bytes.into())).ok_or_else(|| Error::invalid("position", problem))
 }

@@ -155,9 +155,3 @@ impl Checksum {
         if self.value.contains('-') { "COMPOSITE" } else { "FULL_OBJECT" }
     }
 }
-
-/// Bytes in lower-case hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
-    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
-}

@@ -108,7 +108,7 @@ pub fn from_record(topic: &Topic, partition: u32, record: &Record) -> Message {
     };
     let body = record.value.clone().unwrap_or_default();
     // The clients disagree on how a CRC is written, and Node's needs a digest.
-    let checksum = Md5::digest(&body).iter().map(|byte| format!("{byte:02X}")).collect();
+    let checksum = hex_simd::encode_to_string(Md5::digest(&body), hex_simd::AsciiCase::Upper);
     let is_gzip = record.header(ENCODING).is_some_and(|encoding| encoding == "gzip");
     let stored = Some(timestamp(record.timestamp_ms.max(0).cast_unsigned()));
     let system = SystemProperties {

@@ -24,8 +24,7 @@ const ROUNDS_MAX: u32 = 10_000_000;
 
 /// A password's SHA-256 in hexadecimal.
 pub fn digest(password: &[u8]) -> Vec<u8> {
-    let digest = digest::digest(&digest::SHA256, password);
-    digest.as_ref().iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect()
+    kit::hex(digest::digest(&digest::SHA256, password).as_ref()).into_bytes()
 }
 
 /// Random bytes.

@@ -10,6 +10,7 @@ pub mod units;
 
 use axum::body::Bytes;
 use axum::http;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use report::{Exit, Failed};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -133,9 +134,6 @@ impl Response {
 
 /// Percent-encodes a text for one segment of a path or one value of a query.
 pub fn escape(text: &str) -> String {
-    let one = |byte: u8| match byte.is_ascii_alphanumeric() || b"-_~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(one).collect()
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
 }

@@ -100,8 +100,7 @@ impl Keys {
 
 impl Key {
     fn new(line: &str) -> Key {
-        let id = derive(line, b"id")[..6].iter().map(|byte| format!("{byte:02x}")).collect();
-        Key { id, line: line.to_owned() }
+        Key { id: crate::hex(&derive(line, b"id")[..6]), line: line.to_owned() }
     }
 
     fn cipher(&self) -> LessSafeKey {

@@ -1,14 +1,12 @@
 //! What `archive run --metrics` tells Prometheus.
 
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
 use kit::cli::report::{Exit, Failed};
 use kit::handle::locked;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use kit::metrics::Family;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(2);
-const HEAD_BYTES_MAX: u64 = 16 << 10;
 
 #[derive(Default)]
 pub struct Metrics {
@@ -30,29 +28,14 @@ pub fn serve(
     location: &str,
     metrics: Arc<Mutex<Metrics>>,
 ) -> Result<(), Failed> {
-    let listener = TcpListener::bind(address)
-        .map_err(|error| Failed::new(Exit::No, format!("cannot listen on {address}: {error}")))?;
-    let label = location.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let text = locked(&metrics).text(&label);
-            // An error here is the client's.
-            drop(answer(stream, &text));
-        }
-    });
-    Ok(())
-}
-
-fn answer(mut stream: TcpStream, text: &str) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    for line in BufReader::new((&stream).take(HEAD_BYTES_MAX)).lines() {
-        if line?.is_empty() {
-            break;
-        }
-    }
-    let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nConnection: close";
-    stream.write_all(format!("{head}\r\nContent-Length: {}\r\n\r\n{text}", text.len()).as_bytes())
+    let location = location.to_owned();
+    let answer = move |_: &str| {
+        let text = locked(&metrics).text(&location);
+        ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
+    };
+    TcpListener::bind(address)
+        .and_then(|listener| cmdline::http::serve(listener, None, answer))
+        .map_err(|error| Failed::new(Exit::No, format!("cannot listen on {address}: {error}")))
 }
 
 impl Metrics {
@@ -78,9 +61,9 @@ impl Metrics {
         ];
         let lines = all.map(|(name, help, value)| {
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-            let name = format!("underpin_archive_{name}");
-            let sample = format!("{name}{{location=\"{location}\"}} {value}");
-            format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{sample}\n")
+            let mut family = Family::new(&format!("underpin_archive_{name}"), kind, help);
+            family.sample(&[("location", location)], value);
+            family.text().to_owned()
         });
         lines.concat()
     }

@@ -96,7 +96,7 @@ impl Args {
 
 /// Carries it out.
 pub fn run(args: &Args) -> Done {
-    let cluster = hex(&random::<16>()?);
+    let cluster = kit::hex(&random::<16>()?);
     let nodes = layout::nodes(args)?;
     let files: Vec<String> = match nodes.len() {
         1 => vec!["underpin.toml".to_owned()],
@@ -118,7 +118,7 @@ pub fn run(args: &Args) -> Done {
         issue(&args.dir.join(CERTIFICATES), &names, DAYS)?;
     }
     for name in secrets {
-        write(&args.dir.join(name), 0o600, &format!("{}\n", hex(&random::<32>()?)))?;
+        write(&args.dir.join(name), 0o600, &format!("{}\n", kit::hex(&random::<32>()?)))?;
     }
     for (name, node) in files.iter().zip(1..) {
         // A password may come to stand in it.
@@ -233,8 +233,4 @@ pub fn random<const N: usize>() -> Result<[u8; N], Failed> {
         .and_then(|mut file| file.read_exact(&mut bytes))
         .map_err(|error| Failed::file("read", path, &error))?;
     Ok(bytes)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -13,10 +13,12 @@ use crate::connect::Connect;
 use crate::format::format_founder;
 use crate::report::{Exit, Failed, put, say};
 use crate::signals::{self, Hangups};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use client::{Client, Command, Error, Options};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -89,7 +91,7 @@ pub fn run(args: &Args) -> Done {
 fn has_data(config: &Config) -> bool {
     match config.data.read_dir() {
         Ok(mut entries) => entries.next().is_some(),
-        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
     }
 }
 
@@ -169,64 +171,60 @@ fn classify(status: &Value, cluster: &str, node: u64) -> PeerReport {
 /// Answers other nodes and health checks until the process ends, also on the ports with TLS.
 fn answer_while_waiting(config: &Config) -> Done {
     let unformatted = format!("-{UNFORMATTED} {} {}\r\n", config.cluster, config.node.0);
-    let redis = move |_: &[u8]| unformatted.clone();
-    serve(&config.resp, None, b"\r\n", redis.clone())?;
-    serve(&config.http, None, b"\r\n\r\n", health)?;
+    let redis = |address, tls| listen(address, |it| serve_redis(it, tls, unformatted.clone()));
+    let http = |address, tls| listen(address, |it| cmdline::http::serve(it, tls, health));
+    redis(&config.resp, None)?;
+    http(&config.http, None)?;
     let Some(tls) = &config.tls else { return Ok(()) };
     let server = tls.files.server(&[&version::TLS13, &version::TLS12]).map_err(|why| {
         Failed::new(Exit::Usage, format!("the files in [tls] cannot be used: {why}"))
     })?;
     let server = Arc::new(server);
     if let Some(address) = tls.listeners.get("resp") {
-        serve(address, Some(Arc::clone(&server)), b"\r\n", redis)?;
+        redis(address, Some(Arc::clone(&server)))?;
     }
     if let Some(address) = tls.listeners.get("http") {
-        serve(address, Some(server), b"\r\n\r\n", health)?;
+        http(address, Some(server))?;
     }
     Ok(())
 }
 
-fn health(request: &[u8]) -> String {
-    let (status, body) = match request.starts_with(b"GET /livez") {
-        true => ("200 OK", "ok\n"),
-        false => ("503 Service Unavailable", "[-] the node has no data directory yet\n"),
-    };
-    let length = body.len();
-    format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}")
+fn listen(address: &Address, serve: impl FnOnce(TcpListener) -> io::Result<()>) -> Done {
+    TcpListener::bind((address.host.as_str(), address.port))
+        .and_then(serve)
+        .map_err(|error| Failed::new(Exit::No, format!("listening on {address}: {error}")))
 }
 
-/// Answers one request on each connection. A request is complete when it ends with `end`.
-fn serve(
-    address: &Address,
+fn health(path: &str) -> Response {
+    let unready = (StatusCode::SERVICE_UNAVAILABLE, "[-] the node has no data directory yet\n");
+    if path == "/livez" { "ok\n".into_response() } else { unready.into_response() }
+}
+
+/// Answers one command on each connection.
+fn serve_redis(
+    listener: TcpListener,
     tls: Option<Arc<ServerConfig>>,
-    end: &'static [u8],
-    answer: impl Fn(&[u8]) -> String + Send + 'static,
-) -> Done {
-    let listener = TcpListener::bind((address.host.as_str(), address.port))
-        .map_err(|error| Failed::new(Exit::No, format!("listening on {address}: {error}")))?;
+    answer: String,
+) -> io::Result<()> {
     let reply = move |mut socket: TcpStream| {
         socket.set_read_timeout(Some(PAUSE))?;
-        let Some(tls) = &tls else { return exchange(&mut socket, end, &answer) };
-        let connection = ServerConnection::new(Arc::clone(tls)).map_err(std::io::Error::other)?;
-        exchange(&mut StreamOwned::new(connection, socket), end, &answer)
+        let Some(tls) = &tls else { return exchange(&mut socket, &answer) };
+        let connection = ServerConnection::new(Arc::clone(tls)).map_err(io::Error::other)?;
+        exchange(&mut StreamOwned::new(connection, socket), &answer)
     };
     // A client whose connection fails asks again.
-    std::thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(reply(it))));
-    Ok(())
+    let accept = move || listener.incoming().flatten().for_each(|it| drop(reply(it)));
+    std::thread::Builder::new().spawn(accept).map(drop)
 }
 
-fn exchange(
-    stream: &mut (impl Read + Write),
-    end: &[u8],
-    answer: &impl Fn(&[u8]) -> String,
-) -> std::io::Result<()> {
+fn exchange(stream: &mut (impl Read + Write), answer: &str) -> io::Result<()> {
     let (mut request, mut length) = ([0; 4096], 0);
-    while !request[..length].ends_with(end) {
+    while !request[..length].ends_with(b"\r\n") {
         match stream.read(&mut request[length..])? {
             0 => break,
             count => length += count,
         }
     }
-    stream.write_all(answer(&request[..length]).as_bytes())?;
+    stream.write_all(answer.as_bytes())?;
     stream.flush()
 }

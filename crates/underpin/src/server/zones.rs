@@ -73,7 +73,7 @@ fn zone_of_host(member: &NodeStatus) -> Option<String> {
         return Some(name);
     }
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
-    let suffix: String = digest.as_ref()[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    let suffix = kit::hex(&digest.as_ref()[..4]);
     Some(format!("{}-{suffix}", &name[..NAME_MAX - 1 - suffix.len()]))
 }
 

@@ -6,9 +6,11 @@
 use super::otlp;
 use crate::config::Address;
 use api::trace::Span;
+use axum::http::Request;
+use axum::http::header::CONTENT_TYPE;
 use base::NodeId;
 use std::fmt;
-use std::io::{self, Read, Write};
+use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -56,39 +58,13 @@ impl Collector {
 
     /// Sends a body; an error that says so is worth another try.
     fn send(&self, body: &str) -> Result<(), Refused> {
-        let answer = self.ask(body).map_err(|error| Refused::Later(error.to_string()))?;
-        let status = answer.split(' ').nth(1).unwrap_or_default();
-        match status {
-            _ if status.starts_with('2') => Ok(()),
-            "429" | "502" | "503" | "504" => Err(Refused::Later(format!("it answered {status}"))),
-            _ => Err(Refused::Never(format!("it answered `{answer}`"))),
-        }
-    }
-
-    /// The first line of the answer.
-    fn ask(&self, body: &str) -> io::Result<String> {
-        let Collector { address, path } = self;
-        let mut stream = client::tcp::connect((address.host.as_str(), address.port), PATIENCE)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
-        let length = body.len();
-        write!(
-            stream,
-            "POST {path}/v1/traces HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n\
-             Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-        )?;
-        let mut answer = Vec::new();
-        let mut piece = [0; 512];
-        while !answer.contains(&b'\n') && answer.len() < 4_096 {
-            match stream.read(&mut piece)? {
-                0 => break,
-                bytes => answer.extend_from_slice(&piece[..bytes]),
-            }
-        }
-        let line = answer.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        match line.is_empty() {
-            true => Err(io::Error::other("it closed the connection without an answer")),
-            false => Ok(String::from_utf8_lossy(line).trim_end().to_owned()),
+        let request = Request::post(format!("{self}/v1/traces"));
+        let request = request.header(CONTENT_TYPE, "application/json");
+        let status = cmdline::http::ask(request, body, PATIENCE).map_err(Refused::Later)?.status();
+        match status.as_u16() {
+            200..=299 => Ok(()),
+            code @ (429 | 502..=504) => Err(Refused::Later(format!("it answered {code}"))),
+            _ => Err(Refused::Never(format!("it answered `{status}`"))),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! For comparison: etcd 3.4, asked by its gateway for JSON over HTTP. The register's commands say the
 //! same there: a version is a key's modification revision, compare-and-set a transaction.
 
-use super::base64::{decode, encode};
 use super::{Clock, Driver, Place};
 use crate::connection::{Connection, dial};
 use base::Bytes;
+use base::base64::{decode, encode};
 use serde_json::{Value as Json, json};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};

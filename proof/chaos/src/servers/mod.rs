@@ -1,6 +1,5 @@
 //! Servers of some kind, each a process in its node's namespace.
 
-mod base64;
 pub mod etcd;
 pub mod redis;
 pub mod underpin;

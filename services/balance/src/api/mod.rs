@@ -237,25 +237,13 @@ async fn take_apart(request: Request<Incoming>) -> Result<Call, Refused> {
         }
     }
     let path = parts.uri.path().split('/').filter(|segment| !segment.is_empty()).map(decode);
-    let query = parts.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
-    let query = query.map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (decode(name), decode(&value.replace('+', " ")))
-    });
-    Ok(Call { method: parts.method, path: path.collect(), query: query.collect(), body: bytes })
+    let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let query = query.into_owned().collect();
+    Ok(Call { method: parts.method, path: path.collect(), query, body: bytes })
 }
 
-/// Percent-decoding; what is no code stays as it is.
 fn decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [first, after @ ..] = rest {
-        let digits = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = digits.filter(|_| *first == b'%').and_then(|d| u8::from_str_radix(d, 16).ok());
-        bytes.push(code.unwrap_or(*first));
-        rest = if code.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Whether a host is this machine's however names resolve: an address, or localhost.

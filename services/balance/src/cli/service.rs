@@ -1,13 +1,20 @@
 //! `underpin service`: the registry of a running balancer.
 
-use crate::client::{Answer, ask};
 use cmdline::Done;
 use cmdline::connect::duration;
+use hyper::Request;
+use hyper::header::{AUTHORIZATION, HOST};
 use kit::cli::report::{Exit, Failed, put};
 use kit::cli::table::Table;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
+use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::time::Duration;
+
+const PATIENCE: Duration = Duration::from_secs(10);
+/// What can't stand in a path.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':');
 
 /// See and change the services of a balancer (`underpin balance`)
 #[derive(Debug, clap::Parser)]
@@ -172,14 +179,21 @@ impl Api {
             let read = std::fs::read_to_string(path);
             read.map_err(|error| Failed::file("read", path, &error))
         });
-        let token = token.transpose()?;
-        let Answer { status, text } =
-            ask(&address, method, path, token.as_deref(), body).map_err(|error| {
-                Failed::new(Exit::Unavailable, "cannot reach the balancer")
-                    .line("tried", format!("{address}   {error}"))
-                    .help("its configuration needs a line like api = \"127.0.0.1:8500\"")
-            })?;
-        let exit = match status {
+        let mut request = Request::builder().method(method).uri(format!("http://{address}{path}"));
+        if let Some(token) = token.transpose()? {
+            request = request.header(AUTHORIZATION, format!("Bearer {}", token.trim()));
+        }
+        // Without a token, the API refuses a host's name.
+        if let Some(found) = address.to_socket_addrs().ok().and_then(|mut all| all.next()) {
+            request = request.header(HOST, found.to_string());
+        }
+        let answer = cmdline::http::ask(request, body, PATIENCE).map_err(|error| {
+            Failed::new(Exit::Unavailable, "cannot reach the balancer")
+                .line("tried", format!("{address}   {error}"))
+                .help("its configuration needs a line like api = \"127.0.0.1:8500\"")
+        })?;
+        let text = String::from_utf8_lossy(answer.body()).into_owned();
+        let exit = match answer.status().as_u16() {
             200..=299 => return Ok(text),
             404 => Exit::No,
             401 | 403 => Exit::Denied,
@@ -190,15 +204,6 @@ impl Api {
     }
 }
 
-/// Percent-encodes what can't stand in a path.
 fn encode(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte);
-    let mut path = String::new();
-    for byte in text.bytes() {
-        match plain(byte) {
-            true => path.push(char::from(byte)),
-            false => path.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    path
+    utf8_percent_encode(text, RESERVED).to_string()
 }

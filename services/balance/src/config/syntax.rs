@@ -37,7 +37,6 @@ const LOOKALIKES: [(&str, &str); 3] = [
 ];
 
 pub(super) fn parse(text: &str) -> Result<Config, String> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut table = DeTable::parse(text).map_err(|error| {
         let hint = error.span().and_then(|span| lookalike(line_at(text, span.start).1));
         located(text, error.span(), hint.as_deref().unwrap_or(error.message()))

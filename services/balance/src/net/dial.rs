@@ -15,14 +15,6 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, version};
 
-/// Where systems keep the authorities that they trust: Debian, Fedora, SUSE, Alpine.
-const SYSTEM: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// The services whose servers are reached by TLS, and how.
 pub type Dialers = BTreeMap<String, Arc<Dialer>>;
 
@@ -153,5 +145,5 @@ pub async fn dial(
 
 fn system_authorities() -> Option<PathBuf> {
     let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-    named.or_else(|| SYSTEM.iter().map(PathBuf::from).find(|path| path.exists()))
+    named.or_else(|| openssl_probe::probe().cert_file)
 }

@@ -220,7 +220,8 @@ async fn http<'a>(
     Err(format!("{}: stopped after {REQUESTS_MAX} redirects", request.path).into())
 }
 
-/// Writes the request by hand, since only the beginning of the response matters.
+/// Writes the request by hand, and reads only the beginning of the response. Health scripts behind
+/// inetd often answer before they read, or with a status line alone, which hyper's client refuses.
 async fn http1(mut stream: Stream, host: &str, request: &HttpRequest) -> Outcome<Head> {
     let HttpRequest { method, path, body, .. } = request;
     let mut text = format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n");
@@ -263,13 +264,10 @@ async fn http2(stream: Stream, origin: &str, request: &HttpRequest) -> Outcome<H
 
 /// Calls `grpc.health.v1.Health/Check`, whose two messages are small enough to write by hand.
 async fn grpc(stream: Stream, origin: &str, service: &str) -> Outcome<(Status, String)> {
-    let (mut message, mut length) = (vec![0x0a], service.len());
-    while length >= 0x80 {
-        message.push(length as u8 | 0x80);
-        length >>= 7;
-    }
-    message.push(length as u8);
-    message.extend_from_slice(service.as_bytes());
+    let mut message = base::codec::Writer::new();
+    message.u8(0x0a);
+    message.blob(service.as_bytes());
+    let message = message.finish();
     let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
     let head = Request::post(format!("{origin}/grpc.health.v1.Health/Check"))
         .header(CONTENT_TYPE, "application/grpc")

@@ -8,7 +8,6 @@ use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -22,13 +21,6 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
 /// How long the resolved addresses of the cluster's nodes are used.
 const NODES_LAST: Duration = Duration::from_secs(10);
-/// Where systems keep the authorities that they trust: Debian, Fedora, SUSE, Alpine.
-const SYSTEM_AUTHORITIES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 /// Applies the allowed hosts, and refuses the cluster's own listeners.
 ///
@@ -120,8 +112,8 @@ impl Connector {
     /// `SSL_CERT_FILE` names, or else the system's.
     pub fn pair(guard: &Arc<Guard>) -> Result<(Connector, Connector), String> {
         let mut roots = RootCertStore::empty();
-        let system = || SYSTEM_AUTHORITIES.iter().find(|path| Path::new(path).exists());
-        let file = std::env::var_os("SSL_CERT_FILE").or_else(|| system().map(Into::into));
+        let named = std::env::var_os("SSL_CERT_FILE").map(Into::into);
+        let file = named.or_else(|| openssl_probe::probe().cert_file);
         if let Some(file) = file.filter(|_| !guard.allowed.is_empty()) {
             match CertificateDer::pem_file_iter(&file) {
                 Ok(authorities) => drop(roots.add_parsable_certificates(authorities.flatten())),

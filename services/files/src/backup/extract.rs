@@ -5,7 +5,6 @@
 //! so a repeated restore continues an interrupted one.
 
 use super::{BACKUP, Piece, RETRY_MAX};
-use crate::checksum::hex;
 use crate::namespace::acl::Acl;
 use crate::namespace::rows::Row;
 use crate::namespace::{Bucket, Content, FILES, Head, Object, head_key};
@@ -17,6 +16,7 @@ use chunks::BlobId;
 use kit::cli::escape;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::{Kind, Method, Reader, Request};
+use kit::hex;
 use md5::{Digest, Md5};
 use std::collections::BTreeMap;
 use std::fs::File;

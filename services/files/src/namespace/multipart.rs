@@ -5,11 +5,12 @@ use super::quota::Tally;
 use super::rows::Row;
 use super::{Bucket, Content, FILES, Namespace, Object, Part, Upload, Versions, buckets};
 use super::{part_key, parts_prefix, upload_key};
-use crate::checksum::{Checksum, hex};
+use crate::checksum::Checksum;
 use crate::error::{Code, Error, Result, ensure};
 use bytes::Bytes;
 use chunks::{Extent, Written};
 use handle::db::{Range, Transaction};
+use kit::hex;
 use md5::{Digest, Md5};
 
 /// The least size of every part but the last.

@@ -6,13 +6,13 @@
 
 use super::Api;
 use super::body::{INLINE_BYTES_MAX, Sink};
-use crate::checksum::hex;
 use crate::error::{Error, Result};
 use crate::namespace::objects::{Condition, Source};
 use crate::namespace::{Content, Object};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use chunks::Extent;
+use kit::hex;
 use md5::{Digest, Md5};
 
 /// The most bytes that one append rewrites.

@@ -2,7 +2,7 @@
 
 use super::access::who;
 use super::{Api, header};
-use crate::checksum::{Algorithm, Checksum, Fields, Hasher, hex};
+use crate::checksum::{Algorithm, Checksum, Fields, Hasher};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::objects::Download;
 use crate::namespace::{Content, Object};
@@ -12,6 +12,7 @@ use base::base64;
 use bytes::Bytes;
 use chunks::{Redundancy, Writer, Written};
 use futures_util::{Stream, StreamExt};
+use kit::hex;
 use kit::resources::memory::{self, Charge};
 use kit::resources::{Interrupt, compute};
 use md5::{Digest, Md5};

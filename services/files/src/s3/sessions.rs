@@ -6,7 +6,6 @@
 
 use super::access::Credentials;
 use super::{Api, time};
-use crate::checksum::hex;
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::rows::Pairs;
 use crate::rules::policy::Policy;
@@ -14,6 +13,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, HeaderValue};
 use base::base64;
 use hmac::{Hmac, KeyInit, Mac};
+use kit::hex;
 use quick_xml::escape::escape;
 use s3s::HttpResponse;
 use serde::{Deserialize, Serialize};

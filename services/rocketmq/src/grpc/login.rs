@@ -36,9 +36,8 @@ pub fn header<'a>(head: &'a Parts, name: &str) -> &'a str {
     head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-fn is_signed(secret: &str, text: &str, hex: &str) -> bool {
-    let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-    let signature: Option<Vec<u8>> = (0..hex.len()).step_by(2).map(byte).collect();
+fn is_signed(secret: &str, text: &str, digits: &str) -> bool {
     let mac = Hmac::<sha1::Sha1>::new_from_slice(secret.as_bytes()).expect("a key has any length");
-    signature.is_some_and(|signature| mac.chain_update(text).verify_slice(&signature).is_ok())
+    hex_simd::decode_to_vec(digits)
+        .is_ok_and(|signature| mac.chain_update(text).verify_slice(&signature).is_ok())
 }

@@ -43,10 +43,7 @@ fn sample() -> Message {
 }
 
 fn hex(text: &str) -> Vec<u8> {
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-        .collect()
+    hex_simd::decode_to_vec(text).unwrap()
 }
 
 fn framed(message: &[u8]) -> Vec<u8> {

@@ -241,6 +241,5 @@ fn guid_parts(targets: &[(Reference, String)]) -> Vec<(&str, &str, i32, &str)> {
 
 fn guid(meaning: &str) -> String {
     let hash = Sha256::digest(meaning);
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&hash[part])).join("-")
+    [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| kit::hex(&hash[part])).join("-")
 }

@@ -14,6 +14,7 @@ pub use compression::{Compression, DECOMPRESSED_BYTES_MAX};
 
 use bytes::{Buf, BufMut, Bytes};
 use kit::resources::Interrupt;
+use prost::encoding::{decode_varint, encode_varint};
 use std::fmt;
 
 /// The most headers that one record may have. A header takes two bytes in a batch and 64 in memory.
@@ -128,24 +129,12 @@ impl Record {
 }
 
 fn put_varint(out: &mut Vec<u8>, value: i64) {
-    let mut rest = ((value << 1) ^ (value >> 63)) as u64;
-    while rest >= 0x80 {
-        out.put_u8(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.put_u8(rest as u8);
+    encode_varint(((value << 1) ^ (value >> 63)) as u64, out);
 }
 
 fn take_varint(from: &mut Bytes) -> Option<i64> {
-    let mut zigzag = 0;
-    for (index, byte) in from.iter().take(10).enumerate() {
-        zigzag |= u64::from(byte & 0x7f) << (7 * index);
-        if *byte < 0x80 {
-            from.advance(index + 1);
-            return Some((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
-        }
-    }
-    None
+    let zigzag = decode_varint(from).ok()?;
+    Some((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
 }
 
 fn put_field(out: &mut Vec<u8>, field: Option<&[u8]>) {

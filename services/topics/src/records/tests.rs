@@ -22,10 +22,7 @@ const FROM_PYTHON: [&str; 5] = [
 ];
 
 fn unhex(text: &str) -> Bytes {
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
-        .collect()
+    hex_simd::decode_to_vec(text).unwrap().into()
 }
 
 fn sample() -> Vec<Record> {

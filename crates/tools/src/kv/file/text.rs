@@ -14,7 +14,6 @@ const CHUNK: usize = 64 << 10;
 /// A file's text, in UTF-8, as a row of bytes.
 pub struct Text {
     input: Box<dyn Read>,
-    encoding: &'static Encoding,
     decoder: Decoder,
     /// Read and not decoded.
     raw: Vec<u8>,
@@ -58,30 +57,15 @@ impl Text {
         input: Box<dyn Read>,
         encoding: Option<&'static Encoding>,
     ) -> Result<Text, ParseError> {
-        let decoder = UTF_8.new_decoder_without_bom_handling();
+        let decoder = UTF_8.new_decoder();
         let (raw, text) = (Vec::new(), Vec::new());
-        let mut opened = Text {
-            input,
-            encoding: UTF_8,
-            decoder,
-            raw,
-            text,
-            at: 0,
-            line: 1,
-            bytes: 0,
-            end: None,
-        };
+        let mut opened = Text { input, decoder, raw, text, at: 0, line: 1, bytes: 0, end: None };
         while opened.raw.len() < 64 && opened.read()? {}
         let head = &opened.raw;
         if let Some((_, what, help)) = OTHERS.iter().find(|(mark, ..)| head.starts_with(mark)) {
             return Err(ParseError::new(1, *what).help(*help));
         }
-        let marked = Encoding::for_bom(head);
-        let told = encoding.or_else(|| without_mark(head)).map(|encoding| (encoding, 0));
-        let (encoding, mark) = marked.or(told).unwrap_or((UTF_8, 0));
-        opened.raw.drain(..mark);
-        opened.encoding = encoding;
-        opened.decoder = encoding.new_decoder_without_bom_handling();
+        opened.decoder = encoding.or_else(|| without_mark(head)).unwrap_or(UTF_8).new_decoder();
         Ok(opened)
     }
 
@@ -210,7 +194,7 @@ impl Text {
 
     fn malformed(&self, at: usize) -> ParseError {
         let lines = self.text.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let name = self.encoding.name();
+        let name = self.decoder.encoding().name();
         let why = match self.raw.get(at) {
             Some(byte) => format!("has a byte {byte:#04x}, which is not valid in {name}"),
             None => format!("ends within a character of {name}"),

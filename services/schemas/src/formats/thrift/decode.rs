@@ -70,8 +70,7 @@ impl Decoder<'_> {
             Type::Double => number(cursor.double()?),
             Type::Binary => base::base64::encode(cursor.binary()?).into(),
             Type::Uuid => {
-                let mut hex: String =
-                    cursor.take(16)?.iter().map(|it| format!("{it:02x}")).collect();
+                let mut hex = kit::hex(cursor.take(16)?);
                 [8, 13, 18, 23].into_iter().for_each(|at| hex.insert(at, '-'));
                 hex.into()
             }

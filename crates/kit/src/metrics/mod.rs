@@ -4,6 +4,10 @@
 //! therefore never come from clients, and the number of series is bounded. Only a [`GaugeSet`] has
 //! labels that change, and its owner must bound them.
 
+mod family;
+
+pub use family::Family;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,13 +29,12 @@ pub type Labels<'a> = &'a [(&'static str, &'static str)];
 
 /// All metrics of a node's services.
 #[derive(Clone, Debug, Default)]
-pub struct Registry(Arc<Mutex<BTreeMap<&'static str, Family>>>);
+pub struct Registry(Arc<Mutex<BTreeMap<&'static str, Registered>>>);
 
 #[derive(Debug)]
-struct Family {
+struct Registered {
     help: &'static str,
-    /// Each with its labels as text, every label followed by a comma.
-    series: Vec<(String, Series)>,
+    series: Vec<(Vec<(&'static str, &'static str)>, Series)>,
 }
 
 #[derive(Debug)]
@@ -53,7 +56,9 @@ pub struct Gauge(Arc<AtomicU64>);
 
 /// Gauges whose labels are known only at run time, such as one for each consumer group.
 #[derive(Clone, Debug, Default)]
-pub struct GaugeSet(Arc<Mutex<Vec<(String, u64)>>>);
+pub struct GaugeSet(Arc<Mutex<Vec<(OwnLabels, u64)>>>);
+
+type OwnLabels = Vec<(String, String)>;
 
 /// How long something took, counted in buckets.
 #[derive(Clone, Debug, Default)]
@@ -88,11 +93,9 @@ impl Gauge {
 impl GaugeSet {
     /// Replaces all its gauges. Each has a value for every label name, which may be any text.
     pub fn replace<const N: usize>(&self, names: [&str; N], gauges: &[([String; N], u64)]) {
-        let label = |(name, value): (&&str, &String)| {
-            let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-            format!("{name}=\"{value}\",")
+        let labels = |values: &[String; N]| {
+            names.map(str::to_owned).into_iter().zip(values.clone()).collect()
         };
-        let labels = |values: &[String; N]| names.iter().zip(values).map(label).collect();
         let gauges = gauges.iter().map(|(values, number)| (labels(values), *number)).collect();
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = gauges;
     }
@@ -135,17 +138,18 @@ impl Registry {
 
     /// All series in Prometheus' text format, each with the label `node`.
     pub fn text(&self, node: u64) -> String {
-        let mut text = String::new();
+        let (mut text, node) = (String::new(), node.to_string());
         for (name, family) in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             let kind = match family.series[0].1 {
                 Series::Counter(_) | Series::CounterSet(_) => "counter",
                 Series::Gauge(_) | Series::GaugeSet(_) => "gauge",
                 Series::Histogram(_) => "histogram",
             };
-            text += &format!("# HELP {name} {}\n# TYPE {name} {kind}\n", family.help);
+            let mut out = Family::new(name, kind, family.help);
             for (labels, series) in &family.series {
-                text += &series.text(name, &format!("{labels}node=\"{node}\""));
+                series.write(&mut out, &[labels, &[("node", &*node)][..]].concat());
             }
+            text += out.text();
         }
         text
     }
@@ -157,41 +161,31 @@ impl Registry {
         labels: Labels,
         series: fn(T) -> Series,
     ) -> T {
-        let labels = labels.iter().map(|(name, value)| format!("{name}={value:?},")).collect();
         let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let family = families.entry(name).or_insert(Family { help, series: Vec::new() });
+        let family = families.entry(name).or_insert(Registered { help, series: Vec::new() });
         let metric = T::default();
-        family.series.push((labels, series(metric.clone())));
+        family.series.push((labels.to_vec(), series(metric.clone())));
         metric
     }
 }
 
 impl Series {
-    fn text(&self, name: &str, labels: &str) -> String {
-        let observations = match self {
+    fn write(&self, out: &mut Family, labels: &[(&str, &str)]) {
+        match self {
             Series::Counter(Counter(value)) | Series::Gauge(Gauge(value)) => {
-                return format!("{name}{{{labels}}} {}\n", value.load(Relaxed));
+                out.sample(labels, value.load(Relaxed));
             }
             Series::GaugeSet(GaugeSet(gauges)) | Series::CounterSet(GaugeSet(gauges)) => {
-                let line =
-                    |(own, value): &(String, u64)| format!("{name}{{{own}{labels}}} {value}\n");
-                return gauges
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .iter()
-                    .map(line)
-                    .collect();
+                for (own, value) in gauges.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+                    let own = own.iter().map(|(name, value)| (&**name, &**value));
+                    out.sample(&Vec::from_iter(own.chain(labels.iter().copied())), value);
+                }
             }
-            Series::Histogram(Histogram(observations)) => observations,
-        };
-        let (mut text, mut count) = (String::new(), 0);
-        let bounds = BOUNDS.iter().map(f64::to_string).chain(["+Inf".to_owned()]);
-        for (bound, bucket) in bounds.zip(&observations.buckets) {
-            count += bucket.load(Relaxed);
-            text += &format!("{name}_bucket{{{labels},le=\"{bound}\"}} {count}\n");
+            Series::Histogram(Histogram(seen)) => {
+                let counts = seen.buckets.iter().map(|count| count.load(Relaxed));
+                out.histogram(labels, BOUNDS, counts, seen.sum_us.load(Relaxed) as f64 / 1e6);
+            }
         }
-        let sum = observations.sum_us.load(Relaxed) as f64 / 1e6;
-        text + &format!("{name}_sum{{{labels}}} {sum}\n{name}_count{{{labels}}} {count}\n")
     }
 }
 
