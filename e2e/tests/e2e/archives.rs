@@ -32,6 +32,11 @@ fn archives_of_earlier_releases_are_restored_and_verified() {
 }
 
 #[test]
+fn a_large_collection_in_merged_layers_is_restored() {
+    succeed(&mut pytest(&["test_layers.py"]));
+}
+
+#[test]
 fn one_database_comes_back_with_its_authors() {
     succeed(&mut pytest(&["test_copies.py", "-k", "authors"]));
 }

@@ -292,7 +292,10 @@ impl Source for PointSource<'_> {
 
     fn bytes(&self) -> u64 {
         match &self.current {
-            Some((_, _, Reading::Keys(_, merge))) => self.bytes + merge.bytes,
+            // A merged layer's size leaves out the pieces of collections that it has taken over.
+            Some((_, stream, Reading::Keys(_, merge))) => {
+                self.bytes + merge.bytes.min(stream.bytes())
+            }
             _ => self.bytes,
         }
     }
