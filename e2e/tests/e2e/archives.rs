@@ -32,6 +32,11 @@ fn archives_of_earlier_releases_are_restored_and_verified() {
 }
 
 #[test]
+fn a_large_collection_in_merged_layers_is_restored() {
+    succeed(&mut pytest(&["test_layers.py"]));
+}
+
+#[test]
 fn one_database_comes_back_with_its_authors() {
     succeed(&mut pytest(&["test_copies.py", "-k", "authors"]));
 }
@@ -145,6 +150,12 @@ fn a_switchover_can_be_given_up() {
 #[ignore = "deep tier"]
 fn deep_a_switchover_loses_nothing() {
     succeed(&mut pytest(&["test_standby.py", "-k", "switchover and not given_up"]));
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_a_standby_keeps_and_names_a_key_that_the_archive_leaves_out() {
+    succeed(&mut pytest(&["test_left_out.py"]));
 }
 
 #[test]
