@@ -1,18 +1,18 @@
 //! GRANT and REVOKE, and what all statements about accounts share.
 
 use super::{roles, users};
-use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
-use crate::catalog::programs::Detail;
 use crate::creators::{self, Creators};
-use crate::engine::Engine;
 use crate::information_schema::privileges::{self, LISTED, is_global};
-use crate::schema::system_tables::has_topic_tables;
-use crate::session::Session;
-use crate::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
-use crate::syntax::program::{Action, Kind, ProgramChange};
-use crate::text::quote_name;
-use crate::users::{Account, Directory, Users, spread};
 use kit::{UserChange, UserError};
+use sql_engine::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
+use sql_engine::catalog::programs::Detail;
+use sql_engine::engine::Engine;
+use sql_engine::schema::system_tables::has_topic_tables;
+use sql_engine::session::Session;
+use sql_engine::syntax::account::{Account as Statement, Grant, Target, Tolerance, User};
+use sql_engine::syntax::program::{Action, Kind, ProgramChange};
+use sql_engine::text::quote_name;
+use sql_engine::users::{Account, Directory, Users, spread};
 use sql_query::schema::TableName;
 use sql_types::{Context, Error, Level, Result};
 use std::collections::BTreeSet;
@@ -238,7 +238,7 @@ impl<'a> Accounts<'a> {
             let database = session.database_or_current(database.as_deref())?;
             let name = TableName { database, name: name.clone() };
             if session.engine.newest_catalog().await?.programs.get(*kind, &name).is_none() {
-                return Err(crate::catalog::programs::missing(*kind, &name));
+                return Err(sql_engine::catalog::programs::missing(*kind, &name));
             }
         }
         let directory = self.read();

@@ -5,11 +5,11 @@
 //! bounds the share of its time. A sample that shows nothing new is not stored, because each change
 //! of the catalog makes all nodes plan their statements again.
 
-use crate::engine::Engine;
-use crate::engine::write_counts::{SMALL_ROWS, is_outdated};
 use crate::maintenance::{self, Sampled};
-use crate::session::Session;
 use kit::resources::tasks::supervise;
+use sql_engine::engine::Engine;
+use sql_engine::engine::write_counts::{SMALL_ROWS, is_outdated};
+use sql_engine::session::Session;
 use sql_query::statistics::Effort;
 use sql_query::store_error;
 use sql_store::{Isolation, Mode, Wait};
@@ -27,18 +27,10 @@ const ROUND_TABLES_MAX: usize = 32;
 /// The lock of the node that samples.
 pub const LOCK: &[u8] = b"analyzer";
 
-/// Counts the rows that a session has changed, once their transaction has ended.
-pub fn note_changes(session: &mut Session) {
-    if session.transactions.changes.0.is_empty() || session.transactions.open().is_some() {
-        return;
-    }
-    let (engine, catalog) = (&session.engine, session.engine.catalog.current());
-    for it in session.transactions.changes.0.drain(..) {
-        if engine.write_counts.add(&catalog, &it.table, it.rows, it.growth) {
-            let own = Arc::clone(engine);
-            engine.store.database().spawn(supervise("sql-analyzer", move || run(Arc::clone(&own))));
-        }
-    }
+/// Starts the node's task.
+pub fn start(engine: &Arc<Engine>) {
+    let own = Arc::clone(engine);
+    engine.store.database().spawn(supervise("sql-analyzer", move || run(Arc::clone(&own))));
 }
 
 async fn run(engine: Arc<Engine>) {
@@ -70,7 +62,7 @@ async fn round(engine: &Arc<Engine>) -> Result<bool> {
     let (due, mut news) = (engine.write_counts.due(&session.catalog, ROUND_TABLES_MAX), Vec::new());
     for name in &due.tables {
         let Some(old) = session.catalog.table(name).cloned() else { continue };
-        let text = format!("ANALYZE TABLE {}", crate::text::quote_name(&name.name));
+        let text = format!("ANALYZE TABLE {}", sql_engine::text::quote_name(&name.name));
         session.process.begin(Some(text.as_bytes()), Some(&name.database));
         let mut cx = session.new_context();
         match maintenance::sample(&mut session, &mut cx, name, Effort::Background, &[]).await {

@@ -4,13 +4,13 @@
 //! its user. They are a mark on the routine, which is shown like a grant. A REVOKE changes the mark,
 //! and it ends with the routine.
 
-use crate::access::{ALTER_ROUTINE, EXECUTE, routine_resource};
-use crate::catalog::programs::{Detail, StoredProgram};
-use crate::catalog::stored::Record;
-use crate::catalog::{Catalog, Edit};
-use crate::engine::Engine;
-use crate::users::{ANY_HOST, Account, Directory};
 use kit::Action;
+use sql_engine::access::{ALTER_ROUTINE, EXECUTE, routine_resource};
+use sql_engine::catalog::programs::{Detail, StoredProgram};
+use sql_engine::catalog::stored::Record;
+use sql_engine::catalog::{Catalog, Edit};
+use sql_engine::engine::Engine;
+use sql_engine::users::{ANY_HOST, Account, Directory};
 use sql_store::Isolation;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};

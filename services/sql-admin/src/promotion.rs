@@ -1,7 +1,7 @@
 //! Skips the `AUTO_INCREMENT` ids that a standby's primary may have given out after its last point.
 
-use crate::catalog::Object;
-use crate::engine::Engine;
+use sql_engine::catalog::Object;
+use sql_engine::engine::Engine;
 use sql_query::layout::auto_increment_counter;
 use sql_query::schema::AutoIncrement;
 use sql_query::store_error;

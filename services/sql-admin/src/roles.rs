@@ -1,10 +1,10 @@
 //! Grants roles, and chooses those that are active.
 
 use super::accounts::{Accounts, strictness};
-use crate::session::Session;
-use crate::syntax::account::{Roles, Tolerance, User};
-use crate::users::{self, Account, Directory, rule};
 use kit::UserChange;
+use sql_engine::session::Session;
+use sql_engine::syntax::account::{Roles, Tolerance, User};
+use sql_engine::users::{self, Account, Directory, rule};
 use sql_types::{Context, Error, Level, Result};
 use std::collections::BTreeSet;
 

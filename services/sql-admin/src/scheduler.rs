@@ -5,17 +5,17 @@
 //! So an occurrence runs at most once, even if two nodes think that they are elected. If a node dies
 //! between the commit and the end of the body, the occurrence is not repeated.
 
-use crate::catalog::Catalog;
-use crate::catalog::programs::{Event, StoredProgram};
-use crate::catalog::stored::{self, LastRun};
-use crate::engine::Engine;
-use crate::session::Session;
-use crate::session::replication::protection;
-use crate::syntax::program::Kind;
-use crate::syntax::program::event::Status;
-use crate::util::now_micros;
-use crate::{ddl, execution};
 use handle::locked;
+use sql_engine::catalog::Catalog;
+use sql_engine::catalog::programs::{Event, StoredProgram};
+use sql_engine::catalog::stored::{self, LastRun};
+use sql_engine::engine::Engine;
+use sql_engine::execution;
+use sql_engine::session::Session;
+use sql_engine::session::replication::protection;
+use sql_engine::syntax::program::Kind;
+use sql_engine::syntax::program::event::Status;
+use sql_engine::util::now_micros;
 use sql_query::store_error;
 use sql_store::{Isolation, Locked, Mode, Wait};
 use sql_types::{Error, Result, Value};
@@ -124,7 +124,7 @@ impl Scheduler {
                     && locked(&self.running).iter().all(|it| it.0 != event.id) =>
                 {
                     let mut session = Session::internal(Arc::clone(&self.engine)).await?;
-                    ddl::complete_event(&mut session, program).await?;
+                    sql_ddl::complete_event(&mut session, program).await?;
                 }
                 None => {}
             }

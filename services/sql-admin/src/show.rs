@@ -2,21 +2,23 @@
 
 use super::show_accounts;
 use super::show_programs;
-use crate::access::{self, INFORMATION_SCHEMA};
-use crate::binlog::gtids;
-use crate::builtins::variables;
-use crate::catalog::{Object, StoredTable, StoredView, wrong_kind};
 use crate::information_schema::{self, definitions, server, status};
-use crate::listing::{LISTING, Listing, Row, row};
-use crate::query;
-use crate::results::{Done, ResultSink};
-use crate::schema::{create_table, draft, system_tables};
-use crate::session::Session;
-use crate::syntax::cursor::{Name, check_length};
-use crate::syntax::program::Kind;
-use crate::syntax::show::{Filter, Show, Subject};
-use crate::topic_tables;
-use crate::views::expanded_view;
+use sql_ddl::table_definition::create_table;
+use sql_ddl::view_columns::expanded_view;
+use sql_engine::access::{self, INFORMATION_SCHEMA};
+use sql_engine::binlog::gtids;
+use sql_engine::builtins::variables;
+use sql_engine::catalog::{Object, StoredTable, StoredView, wrong_kind};
+use sql_engine::listing::{LISTING, Listing, Row, row};
+use sql_engine::query;
+use sql_engine::results::{Done, ResultSink};
+use sql_engine::schema::empty_table;
+use sql_engine::schema::system_tables;
+use sql_engine::session::Session;
+use sql_engine::syntax::cursor::{Name, check_length};
+use sql_engine::syntax::program::Kind;
+use sql_engine::syntax::show::{Filter, Show, Subject};
+use sql_engine::topic_tables;
 use sql_query::{VariableScope, restate_view};
 use sql_types::{Collation, Context, Result, Value};
 use std::sync::Arc;
@@ -201,7 +203,7 @@ async fn object(session: &Session, name: &Name) -> Result<Object> {
         None if name.database == INFORMATION_SCHEMA => system_tables::table(&name.name)?,
         None => return system_tables::object(&session.catalog, &name).cloned(),
     };
-    let empty = draft::empty(name, Collation::DEFAULT, false, &Context::default());
+    let empty = empty_table(name, Collation::DEFAULT, false, &Context::default());
     Ok(Object::Table(Arc::new(StoredTable { table, ..empty })))
 }
 

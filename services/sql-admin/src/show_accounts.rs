@@ -2,14 +2,14 @@
 
 use super::accounts::{Accounts, failed, no_grant, target_text};
 use super::roles;
-use crate::access::{PRIVILEGES, rule_parts};
 use crate::creators::Creators;
 use crate::information_schema::privileges::{LISTED, Level};
-use crate::listing::{Listing, row};
-use crate::session::Session;
-use crate::syntax::account::{Roles, User};
-use crate::text::quote_name;
-use crate::users::{self, Account, Directory, HIDDEN_PASSWORD};
+use sql_engine::access::{PRIVILEGES, rule_parts};
+use sql_engine::listing::{Listing, row};
+use sql_engine::session::Session;
+use sql_engine::syntax::account::{Roles, User};
+use sql_engine::text::quote_name;
+use sql_engine::users::{self, Account, Directory, HIDDEN_PASSWORD};
 use sql_types::{Context, Error, Result};
 use std::collections::BTreeMap;
 

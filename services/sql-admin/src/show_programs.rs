@@ -1,13 +1,13 @@
 //! SHOW CREATE, SHOW … STATUS, SHOW TRIGGERS and SHOW EVENTS for stored programs.
 
-use crate::access;
-use crate::catalog::programs::missing;
 use crate::information_schema::programs::{self, is_visible, shows_body};
-use crate::listing::{Listing, Row, row};
-use crate::schema::programs::create_statement;
-use crate::session::Session;
-use crate::syntax::cursor::Name;
-use crate::syntax::program::Kind;
+use sql_engine::access;
+use sql_engine::catalog::programs::missing;
+use sql_engine::listing::{Listing, Row, row};
+use sql_engine::schema::programs::create_statement;
+use sql_engine::session::Session;
+use sql_engine::syntax::cursor::Name;
+use sql_engine::syntax::program::Kind;
 use sql_query::schema::Authors;
 use sql_types::{Collation, Error, Result, Value};
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! The sizes of databases and tables. A user's database has the size of the tables that it sees.
 
-use crate::access::Access;
-use crate::catalog::Object;
-use crate::engine::Engine;
 use kit::usage::{Item, Question};
+use sql_engine::access::Access;
+use sql_engine::catalog::Object;
+use sql_engine::engine::Engine;
 use sql_query::layout::table_range;
 use sql_store::restore::BUCKET;
 use std::sync::Arc;

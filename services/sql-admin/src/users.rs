@@ -2,11 +2,11 @@
 
 use super::accounts::{Accounts, failed};
 use super::roles;
-use crate::access;
-use crate::syntax::account::{Identified, Options, Password, Roles, SecondPassword, User};
-use crate::users::{self, ANY_HOST, Account, Directory, hosts, rule};
 use kit::{ClusterVersion, Credentials, Denied, KeptPassword, LoginKind, MysqlHash, UserChange};
 use ring::rand::{SecureRandom, SystemRandom};
+use sql_engine::access;
+use sql_engine::syntax::account::{Identified, Options, Password, Roles, SecondPassword, User};
+use sql_engine::users::{self, ANY_HOST, Account, Directory, hosts, rule};
 use sql_types::{Error, Level, Result};
 use std::collections::BTreeSet;
 
@@ -326,7 +326,7 @@ fn unknown_password(accounts: &Accounts<'_>, user: &User) -> Result<Vec<u8>> {
     let mut bytes = [0; 32];
     let filled = SystemRandom::new().fill(&mut bytes);
     filled.map_err(|_| Error::internal("the operating system gave no random bytes"))?;
-    Ok(crate::text::hex(&bytes).into())
+    Ok(sql_engine::text::hex(&bytes).into())
 }
 
 /// A password holds for all protocols. So only the users of SQL may change their own, and a user

@@ -1,18 +1,19 @@
 //! The section `[sql_databases.NAME]` of `underpin apply`.
 
 use super::{failure, items};
-use crate::schema::draft::check_name;
-use crate::schema::system_tables::is_system_database;
-use crate::syntax::cursor::check_length;
-use crate::text::quote_name;
 use kit::apply::{self, Change, Items, KeyKind, Section, expected};
 use kit::cli::Remote;
 use kit::cli::report::Failed;
 use serde_json::{Value, json};
+use sql_ddl::table_definition::draft::check_name;
+use sql_engine::schema::system_tables::is_system_database;
+use sql_engine::syntax::cursor::check_length;
+use sql_engine::text::quote_name;
 use sql_types::Collation;
 
 const COLLATION: &str = "collation";
 
+/// The section of `underpin apply` that creates databases.
 #[derive(Debug)]
 pub struct Databases;
 

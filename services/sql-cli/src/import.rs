@@ -1,10 +1,10 @@
 //! `underpin import mysql://…`. The cluster does the work, and this shows how far it is.
 
-use crate::settings::IMPORTING;
-use crate::text::{quote_name, quote_string};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Remote, Session};
 use serde_json::json;
+use sql_engine::settings::IMPORTING;
+use sql_engine::text::{quote_name, quote_string};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -234,7 +234,7 @@ impl Import<'_> {
             place.rsplit_once(':').filter(|_| !place.ends_with(']')).unwrap_or((place, "3306"));
         let port: u16 = port.parse().map_err(|_| usage("the source's port is not a number"))?;
         let [host, user, password] = [host.trim_matches(['[', ']']), user, password]
-            .map(|it| quote_string(&crate::access::unescape(it)));
+            .map(|it| quote_string(&sql_engine::access::unescape(it)));
         let security = self.ca_file.map_or("GET_SOURCE_PUBLIC_KEY = 1".into(), |file| {
             format!("SOURCE_SSL = 1, SOURCE_SSL_CA = {}", quote_string(file))
         });
@@ -242,7 +242,7 @@ impl Import<'_> {
             "SOURCE_HOST = {host}, SOURCE_PORT = {port}, SOURCE_USER = {user}, \
              SOURCE_PASSWORD = {password}, {security}"
         );
-        let database = Some(crate::access::unescape(database)).filter(|it| !it.is_empty());
+        let database = Some(sql_engine::access::unescape(database)).filter(|it| !it.is_empty());
         let has_filter = database.is_some() || !self.only.is_empty() || !self.except.is_empty();
         let [only, except] =
             [rules("DO", database.as_deref(), self.only), rules("IGNORE", None, self.except)];

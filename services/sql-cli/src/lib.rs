@@ -8,13 +8,12 @@ mod output;
 mod reader;
 mod utf16;
 
-pub use output::cell;
-
 use axum::http::{Request, header};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Command, Remote, Response, escape};
+use output::cell;
 use reader::{Quoting, Reader, Statement};
 use serde_json::{Value, json};
 use std::fs::File;
@@ -262,7 +261,7 @@ fn at_line(failed: Failed, first: u64, is_syntax_error: bool) -> Failed {
     Failed { what, ..failed }
 }
 
-pub fn failure(error: &Value) -> Failed {
+pub(crate) fn failure(error: &Value) -> Failed {
     Failed::new(exit_for(&error["code"]), error_text(error))
 }
 
@@ -280,6 +279,6 @@ fn error_text(error: &Value) -> String {
     format!("{} ({}): {}", error["code"], cell(&error["state"]), cell(&error["message"]))
 }
 
-pub fn items(list: &Value) -> &[Value] {
+pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }

@@ -1,8 +1,8 @@
 //! Results as tables of text.
 
 use super::items;
-use crate::text::hex;
 use serde_json::Value;
+use sql_engine::text::hex;
 
 /// The widest that padding makes a column.
 const WIDTH_MAX: usize = 80;
@@ -42,7 +42,7 @@ pub fn cell(value: &Value) -> String {
 }
 
 fn is_binary(type_name: &Value) -> bool {
-    type_name.as_str().is_some_and(crate::http::is_binary)
+    type_name.as_str().is_some_and(sql_engine::http::is_binary)
 }
 
 /// Nothing follows the last value, so the spaces at the end of a line are that value's own.

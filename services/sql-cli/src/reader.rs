@@ -5,8 +5,8 @@
 
 use super::dump::Dump;
 use super::utf16;
-use crate::http::STATEMENT_BYTES_MAX;
 use kit::cli::report::{Exit, Failed};
+use sql_engine::http::STATEMENT_BYTES_MAX;
 use sql_types::Charset;
 use std::ffi::OsStr;
 use std::io::{self, BufRead, Read, Write};

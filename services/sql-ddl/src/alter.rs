@@ -17,14 +17,16 @@ use super::switch::{self, Findings};
 use super::{
     build, conversion, copy, create, numbering, operation, partitions, rebuild, references,
 };
-use crate::binlog::generated;
-use crate::catalog::stored::{Alteration, Key, Record, RowWork};
-use crate::catalog::{Catalog, Object, StoredTable, StoredView};
-use crate::schema::draft::check_name;
-use crate::syntax::change::{Change, Requirement};
-use crate::syntax::cursor::Name;
-use crate::syntax::table::partition::PartitionChange;
-use crate::{access, schema};
+use crate::table_definition;
+use crate::table_definition::draft::check_name;
+use sql_engine::access;
+use sql_engine::binlog::generated;
+use sql_engine::catalog::stored::{Alteration, Key, Record, RowWork};
+use sql_engine::catalog::{Catalog, Object, StoredTable, StoredView};
+use sql_engine::schema;
+use sql_engine::syntax::change::{Change, Requirement};
+use sql_engine::syntax::cursor::Name;
+use sql_engine::syntax::table::partition::PartitionChange;
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
 use sql_store::{Direction, View};
@@ -39,7 +41,7 @@ enum Algorithm {
     Copy,
 }
 
-pub async fn database(
+pub(crate) async fn database(
     op: &mut Operation<'_>,
     name: Option<&str>,
     collation: Option<Collation>,
@@ -52,11 +54,15 @@ pub async fn database(
     op.publish_database(edit, &name).await.map(|()| 1)
 }
 
-pub async fn table(op: &mut Operation<'_>, name: &Name, changes: &[Change]) -> Result<Outcome> {
+pub(crate) async fn table(
+    op: &mut Operation<'_>,
+    name: &Name,
+    changes: &[Change],
+) -> Result<Outcome> {
     let (written, name) = (name, op.session.resolve(name)?);
     let (old, alteration) = define(op, &name, changes).await?;
     if requires(changes, Requirement::Instant)
-        && matches!(schema::partitions::clause(changes), Some(PartitionChange::Drop(_)))
+        && matches!(table_definition::partitions::clause(changes), Some(PartitionChange::Drop(_)))
     {
         return Err(not_instant());
     }
@@ -132,7 +138,7 @@ fn not_instant() -> Error {
     Error::new(1845, "ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM=COPY.")
 }
 
-pub async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()> {
+pub(crate) async fn rename(op: &mut Operation<'_>, pairs: &[(Name, Name)]) -> Result<()> {
     let mut names = Vec::new();
     for (old, new) in pairs {
         let (old, new) = (op.session.resolve(old)?, op.session.resolve(new)?);
@@ -198,7 +204,7 @@ async fn define(
             .await?;
     }
     let old = op.session.base_table(name)?;
-    let mut new = schema::apply(&old, op.cx, changes)?;
+    let mut new = table_definition::apply(&old, op.cx, changes)?;
     let (table, strict) =
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
     references::check(&op.session.catalog, &old.table, table, strict)?;
@@ -230,7 +236,7 @@ fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Res
     let by_index = only_changes_indexes(changes) && op.session.access.may(&access::INDEX, name);
     op.session.access.require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
     if let Some(PartitionChange::Drop(_) | PartitionChange::Truncate(_)) =
-        schema::partitions::clause(changes)
+        table_definition::partitions::clause(changes)
     {
         op.session.access.require(&access::DROP, name)?;
     }
@@ -419,6 +425,7 @@ fn reads_old_rows(old: &Table, column: &Column) -> bool {
         && generated(before) == generated(column)
 }
 
+/// Whether the stored values of one type stay valid under another.
 pub fn holds_the_same(old: &Type, new: &Type) -> bool {
     let labels = |ty: &Type| ty.labels.as_deref().cloned().unwrap_or_default();
     (old.kind, old.unsigned, old.scale, old.collation, old.spatial)
@@ -443,9 +450,9 @@ pub(super) fn unchecked(old: &Table, new: &Table, foreign_key_checks: bool) -> O
             && !moved.iter().any(|it| schema::expression::mentions(sql, &it.name))
     };
     table.checks.retain(|check| check.enforced && !was_checked(&check.expression));
-    table
-        .partitioning
-        .take_if(|_| moved.is_empty() && !schema::partitions::may_lack_partition(old, new));
+    table.partitioning.take_if(|_| {
+        moved.is_empty() && !table_definition::partitions::may_lack_partition(old, new)
+    });
     let has_constraints = !table.foreign_keys.is_empty() || !table.checks.is_empty();
     (has_constraints || table.partitioning.is_some()).then_some(table)
 }

@@ -24,7 +24,7 @@ pub fn next_batch(rows: &[StoredRow]) -> usize {
 }
 
 /// The same for rows that are written to the indexes of `table`.
-pub fn next_written_batch(table: &Table, rows: &[StoredRow]) -> usize {
+pub(crate) fn next_written_batch(table: &Table, rows: &[StoredRow]) -> usize {
     let is_searched = table.indexes.iter().any(|index| index.fulltext.is_some());
     fitting(if is_searched { SEARCHED_BATCH_BYTES } else { BATCH_BYTES }, rows)
 }

@@ -14,14 +14,15 @@
 use super::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
 use super::operation::Operation;
 use super::retry::{OWNER_WAIT, RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
-use crate::catalog::stored::{self, progress_key};
-use crate::catalog::{Build, Catalog, StoredTable};
-use crate::engine::Engine;
-use crate::schema::draft::Draft;
-use crate::schema::{columns, indexes};
-use crate::session::Session;
+use crate::table_definition::draft::Draft;
+use crate::table_definition::indexes;
 use handle::locked;
 use serde::{Deserialize, Serialize};
+use sql_engine::catalog::stored::{self, progress_key};
+use sql_engine::catalog::{Build, Catalog, StoredTable};
+use sql_engine::engine::Engine;
+use sql_engine::schema::is_hidden;
+use sql_engine::session::Session;
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId};
 use sql_query::{TableWriter, layout, store_error};
 use sql_store::{Isolation, Mode, Transaction, View, Wait};
@@ -202,7 +203,7 @@ async fn finish(op: &mut Operation<'_>, stored: &StoredTable, succeeded: bool) -
         let Table { columns, indexes, .. } = &mut draft.table;
         indexes.retain(|index| index.state == IndexState::Public);
         let is_indexed = |id| indexes.iter().flat_map(|i| &i.parts).any(|part| part.column == id);
-        columns.retain(|column| !columns::is_hidden(column) || is_indexed(column.id));
+        columns.retain(|column| !is_hidden(column) || is_indexed(column.id));
     }
     let mut new = StoredTable { build: None, ..draft.into_stored() };
     destroy_dropped_indexes(op, table, &new.table);

@@ -4,12 +4,12 @@
 
 use super::alter::{has_rows, holds_the_same};
 use super::operation::Operation;
-use crate::schema::expression::inputs;
+use sql_engine::schema::expression::inputs;
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Error, FLOATING, Kind, Result, SqlMode, Type};
 
 /// Whether a MySQL replica may convert the values of a column to others than this server does.
-pub fn is_uncertain(old: &Table, new: &Table) -> bool {
+pub(crate) fn is_uncertain(old: &Table, new: &Table) -> bool {
     let differs = |from: &Type, to: &Type| match to.kind {
         Kind::Time => from.is_string() && !matches!(from.kind, Kind::Enum | Kind::Set),
         // MySQL keeps the values, unless something else in the statement makes it copy the table.
@@ -40,7 +40,11 @@ fn is_gbk(ty: &Type) -> bool {
 
 /// The column whose new type may give a stored generated column other values here. The other
 /// server may keep the old ones, because it needs no copy for that change.
-pub fn retyped_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option<&'a Column> {
+pub(crate) fn retyped_input<'a>(
+    old: &Table,
+    new: &'a Table,
+    column: &Column,
+) -> Option<&'a Column> {
     let generated = column.generated.as_ref().filter(|it| it.stored)?;
     let may_be_kept = |input: &&Column| {
         old.columns.iter().find(|it| it.id == input.id).is_some_and(
@@ -80,7 +84,7 @@ fn reread_input<'a>(old: &Table, new: &'a Table, column: &Column) -> Option<&'a 
 
 /// The generated column with a new type that a stored column is or reads. Whether the other server
 /// computes the stored values again depends on its algorithm.
-pub fn retyped_generated<'a>(
+pub(crate) fn retyped_generated<'a>(
     old: &Table,
     new: &'a Table,
     column: &'a Column,
@@ -92,7 +96,7 @@ pub fn retyped_generated<'a>(
 
 /// Whether a generated column gets a new type or reads something else, so that it may have other
 /// values.
-pub fn retypes_generated(old: &Table, new: &Table) -> bool {
+pub(crate) fn retypes_generated(old: &Table, new: &Table) -> bool {
     let mut parts = new.indexes.iter().flat_map(|it| &it.parts);
     let indexes_virtual = parts.any(|it| new.columns[new.position(it.column)].is_virtual());
     new.columns.iter().any(|it| {
@@ -103,7 +107,7 @@ pub fn retypes_generated(old: &Table, new: &Table) -> bool {
 }
 
 /// Whether a column is generated, and a new type of its own or of an input may change its values.
-pub fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
+pub(crate) fn is_affected(old: &Table, new: &Table, column: &Column) -> bool {
     column.generated.as_ref().is_some_and(|generated| {
         is_retyped(old, column)
             || inputs(new, &generated.expression).any(|it| is_retyped(old, it))

@@ -2,15 +2,18 @@
 
 use super::operation::Operation;
 use super::{operation, references, replica_safety};
-use crate::catalog::StoredTable;
-use crate::catalog::stored::Record;
-use crate::results::{Presentation, ResultSink};
-use crate::schema::draft::{self, check_name};
-use crate::schema::{columns, constraints, expression};
-use crate::syntax::change::Change;
-use crate::syntax::table::CreateTable;
-use crate::{access, schema};
+use crate::table_definition;
+use crate::table_definition::draft::check_name;
+use crate::table_definition::{columns, constraints};
 use futures_util::future::BoxFuture;
+use sql_engine::access;
+use sql_engine::catalog::StoredTable;
+use sql_engine::catalog::stored::Record;
+use sql_engine::results::{Presentation, ResultSink};
+use sql_engine::schema::expression;
+use sql_engine::schema::{empty_table, plain_column};
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::table::CreateTable;
 use sql_query::schema::{Column, ColumnDefault, Table, TableName, same_name};
 use sql_query::{
     OnDuplicate, Outcome, ResultColumn, RowSink, Spool, TableWriter, layout, store_error,
@@ -50,7 +53,7 @@ pub async fn database(
     check_name(name, 1102, "database")?;
     op.session.access.require_database(&access::CREATE, name)?;
     let mut edit = op.edit().await?;
-    let is_built_in = crate::schema::system_tables::has_topic_tables(edit.catalog(), name);
+    let is_built_in = sql_engine::schema::system_tables::has_topic_tables(edit.catalog(), name);
     if is_built_in || edit.catalog().databases.contains_key(name) {
         let error = Error::new(1007, format!("Can't create database '{name}'; database exists"));
         return op.tolerate(if_not_exists, error).map(|()| 1);
@@ -129,7 +132,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     }
     // A replica gets the definition and the rows, since it may not have what they were made from.
     let next_id = operation::next_id(&statement.changes);
-    let mut text = schema::create_table::table(&stored, next_id, op.cx)?;
+    let mut text = table_definition::create_table::table(&stored, next_id, op.cx)?;
     if outcome.affected_rows > 0 {
         text += " START TRANSACTION";
     }
@@ -168,14 +171,14 @@ fn define(
 ) -> Result<StoredTable> {
     let catalog = &op.session.catalog;
     let collation = catalog.collation_of(&name.database)?;
-    let mut empty = draft::empty(name, collation, statement.temporary, op.cx);
+    let mut empty = empty_table(name, collation, statement.temporary, op.cx);
     if let Some(like) = &statement.like {
         let source = op.session.resolve(like)?;
         op.session.access.require(&access::SELECT, &source)?;
         let copy = copy_of(&*op.session.base_table(&source)?, empty);
         if statement.temporary && copy.has_search_format() {
             // This gives the error for partitions or a FULLTEXT index in a temporary table.
-            schema::apply(&copy, op.cx, &[])?;
+            table_definition::apply(&copy, op.cx, &[])?;
         }
         return Ok(copy);
     }
@@ -189,7 +192,7 @@ fn define(
         let column = selected_column(table, result)?;
         table.columns.push(column);
     }
-    let mut stored = schema::apply(&empty, op.cx, &statement.changes)?;
+    let mut stored = table_definition::apply(&empty, op.cx, &statement.changes)?;
     let table = Arc::make_mut(&mut stored.table);
     // The columns that only the definition has come first, and then those of the query.
     let place = |column: &Column| selected.iter().position(|r| same_name(&r.name, &column.name));
@@ -221,7 +224,7 @@ fn copy_of(source: &StoredTable, empty: StoredTable) -> StoredTable {
 fn selected_column(table: &mut Table, result: &ResultColumn) -> Result<Column> {
     check_name(&result.name, 1166, "column")?;
     let ty = columns::type_for_result(&result.name, &result.ty)?;
-    let mut column = columns::plain(table, result.name.clone(), ty);
+    let mut column = plain_column(table, result.name.clone(), ty);
     column.ty.nullable = result.ty.nullable;
     if let Some((source, position)) = &result.origin {
         let source = &source.columns[*position];
@@ -253,7 +256,7 @@ async fn read_source(
     // `sql_select_limit` is only for the rows that go to the client.
     settings.select_limit = u64::MAX;
     settings.stores_result = on_duplicate != OnDuplicate::Ignore;
-    let result = crate::query::run_once(op.session, op.cx, &statement, &mut source).await;
+    let result = sql_engine::query::run_once(op.session, op.cx, &statement, &mut source).await;
     op.session.variables.settings = usual;
     result.map(|_| source)
 }

@@ -6,16 +6,16 @@
 use super::alter::{holds_the_same, mysql_may_copy};
 use super::conversion::may_change;
 use super::operation::Operation;
-use crate::binlog::generated;
-use crate::schema::expression;
-use crate::syntax::change::Change;
-use crate::syntax::definition::Definition;
-use crate::syntax::{self, Statement};
+use sql_engine::binlog::generated;
+use sql_engine::schema::expression;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::{self, Statement};
 use sql_query::schema::{Column, Table};
 use sql_types::{Charset, Context, Kind, SqlMode, Value, store};
 
 /// Whether such dates stay as they are, as when MySQL makes the change without looking at them.
-pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
+pub(crate) fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
     let is_strict = op.cx.mode.is_strict();
     let is_in_place = |column: &Column| {
         let Some(before) = old.columns.iter().find(|it| it.id == column.id) else { return true };
@@ -37,7 +37,7 @@ pub fn are_kept(op: &Operation, old: &Table, new: &Table) -> bool {
 
 /// Changes the definition through which rows are copied, so that the generated columns of a table
 /// with dates are not computed again without need. MySQL does not do that in place either.
-pub fn keep_generated(op: &Operation, old: &Table, target: &mut Table) {
+pub(crate) fn keep_generated(op: &Operation, old: &Table, target: &mut Table) {
     let table = &*target;
     let changes = |it: &Column| it.generated.is_some() && may_change(old, table, it);
     if !generated::involves_dates(table)
@@ -93,19 +93,19 @@ pub fn at_risk(mode: SqlMode, old: &Table, new: &Table) -> Vec<usize> {
 }
 
 /// Whether a copy under the mode of `cx` clears a column's date. `cx` must be quiet.
-pub fn is_cleared(value: &Value, Column { ty, name, .. }: &Column, cx: &Context) -> bool {
+pub(crate) fn is_cleared(value: &Value, Column { ty, name, .. }: &Column, cx: &Context) -> bool {
     !store(value.clone(), ty, name, 1, cx).is_ok_and(|stored| stored == *value)
 }
 
 /// Whether a table has expressions, whose results may depend on the modes for dates.
-pub fn needs_own_mode(table: &Table) -> bool {
+pub(crate) fn needs_own_mode(table: &Table) -> bool {
     table.columns.iter().any(|it| expression::of_column(it).is_some())
         || table.checks.iter().any(|it| generated::has_date_word(&it.expression))
 }
 
 /// The mode to log for a statement that has cut or replaced no value. Under it, a MySQL replica
 /// keeps all dates even if it copies the table.
-pub fn logged_mode(mode: SqlMode, table: &Table) -> SqlMode {
+pub(crate) fn logged_mode(mode: SqlMode, table: &Table) -> SqlMode {
     if needs_own_mode(table) || !table.columns.iter().any(|it| it.ty.has_date()) {
         return mode;
     }

@@ -3,11 +3,11 @@
 use super::operation::Operation;
 use super::replica_safety::changefeeds;
 use super::{programs, references};
-use crate::catalog::stored::Key;
-use crate::catalog::{Catalog, Edit, Object, StoredTable};
-use crate::syntax::cursor::Name;
-use crate::text::quote_names;
-use crate::{access, scratch};
+use sql_engine::catalog::stored::Key;
+use sql_engine::catalog::{Catalog, Edit, Object, StoredTable};
+use sql_engine::syntax::cursor::Name;
+use sql_engine::text::quote_names;
+use sql_engine::{access, scratch};
 use sql_query::schema::{Table, TableName};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;

@@ -1,11 +1,13 @@
-//! The statements that change definitions.
+//! SQL's schema changes.
 //!
 //! Each takes the metadata locks of its tables, which waits for the transactions that use them,
 //! and then changes the catalog in one transaction. So a statement happens completely or not at
-//! all, even if it names several tables. The module `schema` computes the new definition.
+//! all, even if it names several tables.
 //!
 //! | module | what it does |
 //! | --- | --- |
+//! | `table_definition` | computes and prints a table's definition, without I/O |
+//! | `view_columns` | plans a view's query to find its columns |
 //! | `operation` | takes the metadata locks, and publishes the edit of the catalog |
 //! | `references` | foreign keys between tables |
 //! | `create`, `drop`, `alter`, `view` | the statements |
@@ -43,65 +45,71 @@ pub mod replace;
 pub mod replica_safety;
 mod retry;
 mod switch;
+pub mod table_definition;
 mod view;
+pub mod view_columns;
 
-use crate::catalog::Catalog;
-use crate::catalog::programs::StoredProgram;
-use crate::engine::Engine;
-use crate::session::Session;
-use crate::session::lock_order::LockOrder;
-use crate::syntax::definition::Definition;
+use futures_util::future::BoxFuture;
 use operation::Operation;
 pub use operation::amend;
+use sql_engine::catalog::Catalog;
+use sql_engine::catalog::programs::StoredProgram;
+use sql_engine::engine::Engine;
+use sql_engine::session::Session;
+use sql_engine::session::lock_order::LockOrder;
+use sql_engine::syntax::definition::Definition;
 use sql_query::Outcome;
 use sql_types::{Context, Result};
 use std::sync::Arc;
 
-/// Runs a statement.
-pub async fn execute(
-    session: &mut Session,
-    cx: &mut Context,
-    definition: &Definition,
-    text: &[u8],
-) -> Result<Outcome> {
-    let is_temporary = match definition {
-        Definition::CreateTable(table) => table.temporary,
-        Definition::DropTables { temporary, .. } => *temporary,
-        _ => false,
-    };
-    if is_temporary {
-        session.transactions.check_temporary()?;
-    } else {
-        session.transactions.commit().await?;
-        session.refresh().await?;
-        session.check_writable()?;
-    }
-    let (mut attempt, user_variables) = (1, session.user_variables.clone());
-    let mut order = LockOrder::default();
-    loop {
-        let (mode, mut operation) = (cx.mode, Operation::new(session, cx, text));
-        let txn = operation.txn.clone();
-        operation.order = order;
-        let created = match definition {
-            Definition::CreateTable(table) if !table.temporary => Some(table.name.name.clone()),
-            _ => operation.session.programs.table_in_creation.clone(),
+/// Runs a statement. The future is boxed, so that its code is compiled only in this crate.
+pub fn execute<'a>(
+    session: &'a mut Session,
+    cx: &'a mut Context,
+    definition: &'a Definition,
+    text: &'a [u8],
+) -> BoxFuture<'a, Result<Outcome>> {
+    Box::pin(async move {
+        let is_temporary = match definition {
+            Definition::CreateTable(table) => table.temporary,
+            Definition::DropTables { temporary, .. } => *temporary,
+            _ => false,
         };
-        let outer = std::mem::replace(&mut operation.session.programs.table_in_creation, created);
-        let result = Box::pin(run(&mut operation, definition)).await;
-        order = operation.order;
-        cx.mode = mode;
-        session.programs.table_in_creation = outer;
-        (session.tables.overlay, session.tables.is_filling) = (None, false);
-        session.plans.invalidate();
-        txn.rollback().await;
-        match result {
-            Err(error) if order.retries(&error, attempt) && !is_temporary => attempt += 1,
-            result => return result,
+        if is_temporary {
+            session.transactions.check_temporary()?;
+        } else {
+            session.transactions.commit().await?;
+            session.refresh().await?;
+            session.check_writable()?;
         }
-        // The query of CREATE TABLE … SELECT may have assigned some.
-        session.user_variables.clone_from(&user_variables);
-        cx.take_warnings();
-    }
+        let (mut attempt, user_variables) = (1, session.user_variables.clone());
+        let mut order = LockOrder::default();
+        loop {
+            let (mode, mut operation) = (cx.mode, Operation::new(session, cx, text));
+            let txn = operation.txn.clone();
+            operation.order = order;
+            let created = match definition {
+                Definition::CreateTable(table) if !table.temporary => Some(table.name.name.clone()),
+                _ => operation.session.programs.table_in_creation.clone(),
+            };
+            let outer =
+                std::mem::replace(&mut operation.session.programs.table_in_creation, created);
+            let result = Box::pin(run(&mut operation, definition)).await;
+            order = operation.order;
+            cx.mode = mode;
+            session.programs.table_in_creation = outer;
+            (session.tables.overlay, session.tables.is_filling) = (None, false);
+            session.plans.invalidate();
+            txn.rollback().await;
+            match result {
+                Err(error) if order.retries(&error, attempt) && !is_temporary => attempt += 1,
+                result => return result,
+            }
+            // The query of CREATE TABLE … SELECT may have assigned some.
+            session.user_variables.clone_from(&user_variables);
+            cx.take_warnings();
+        }
+    })
 }
 
 async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome> {
@@ -133,9 +141,14 @@ async fn run(op: &mut Operation<'_>, definition: &Definition) -> Result<Outcome>
 }
 
 /// Drops or disables an event whose schedule has ended.
-pub async fn complete_event(session: &mut Session, event: &StoredProgram) -> Result<()> {
-    let cx = &mut session.new_context();
-    programs::events::complete(&mut Operation::new(session, cx, b""), event).await
+pub fn complete_event<'a>(
+    session: &'a mut Session,
+    event: &'a StoredProgram,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        let cx = &mut session.new_context();
+        programs::events::complete(&mut Operation::new(session, cx, b""), event).await
+    })
 }
 
 /// Starts the work that a catalog asks for and that nobody may be doing: index builds, rebuilds

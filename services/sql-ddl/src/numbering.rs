@@ -6,7 +6,7 @@
 
 use super::operation;
 use super::operation::Operation;
-use crate::syntax::change::Change;
+use sql_engine::syntax::change::Change;
 use sql_query::schema::{AutoIncrement, Column, IndexId, Table};
 use sql_query::{layout, store_error};
 use sql_types::Result;
@@ -19,8 +19,8 @@ pub fn column<'a>(old: &Table, new: &'a Table) -> Option<&'a Column> {
 }
 
 /// InnoDB's clustered index: the primary key, or else the first unique key that could be one.
-pub fn order(table: &Table) -> Option<IndexId> {
-    crate::binlog::row_key(table).map(|index| index.id)
+pub(crate) fn order(table: &Table) -> Option<IndexId> {
+    sql_engine::binlog::row_key(table).map(|index| index.id)
 }
 
 /// Whether every server has that index. With several unique keys, it depends on their history.
@@ -34,7 +34,7 @@ pub fn has_certain_order(table: &Table) -> bool {
 
 /// Whether the ids follow those of a column that is no longer AUTO_INCREMENT, and stays. Each
 /// server then goes on from its own counter.
-pub fn continues(old: &Table, new: &Table) -> bool {
+pub(crate) fn continues(old: &Table, new: &Table) -> bool {
     let former = old.columns.iter().find(|it| it.auto_increment.is_some());
     former.is_some_and(|former| new.columns.iter().any(|it| it.id == former.id))
 }

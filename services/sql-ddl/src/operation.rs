@@ -1,13 +1,13 @@
 //! One attempt at a statement that changes definitions: its metadata locks, and the edit of the
 //! catalog that makes its effect public.
 
-use crate::binlog;
-use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
-use crate::session::Session;
-use crate::session::lock_order::LockOrder;
-use crate::session::replication::protection;
-use crate::syntax::change::Change;
-use crate::views;
+use crate::view_columns;
+use sql_engine::binlog;
+use sql_engine::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use sql_engine::session::Session;
+use sql_engine::session::lock_order::LockOrder;
+use sql_engine::session::replication::protection;
+use sql_engine::syntax::change::Change;
 use sql_query::schema::{Table, TableId, TableName};
 use sql_query::{Environment, Outcome, store_error};
 use sql_store::{Isolation, Mode, Transaction, Wait};
@@ -115,7 +115,7 @@ impl<'a> Operation<'a> {
             }
             begun => begun?,
         };
-        views::expand_stored(self.session, &mut edit).map(|()| edit)
+        view_columns::expand_stored(self.session, &mut edit).map(|()| edit)
     }
 
     /// Commits the edit that makes the statement's effect public.

@@ -8,12 +8,12 @@
 use super::operation::Operation;
 use super::replica_safety::changefeeds;
 use super::{drop, rebuild};
-use crate::catalog::StoredTable;
-use crate::catalog::stored::{Alteration, RowWork};
-use crate::schema::partitions::clause;
-use crate::syntax::change::{Change, Requirement};
-use crate::syntax::cursor::Name;
-use crate::syntax::table::partition::PartitionChange;
+use crate::table_definition::partitions::clause;
+use sql_engine::catalog::StoredTable;
+use sql_engine::catalog::stored::{Alteration, RowWork};
+use sql_engine::syntax::change::{Change, Requirement};
+use sql_engine::syntax::cursor::Name;
+use sql_engine::syntax::table::partition::PartitionChange;
 use sql_query::partition::Partitioner;
 use sql_query::schema::same_name;
 use sql_types::Result;

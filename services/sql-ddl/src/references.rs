@@ -1,8 +1,8 @@
 //! What a table's definition must have in common with those of other tables.
 
-use crate::catalog::stored::Key;
-use crate::catalog::{Catalog, Edit, StoredTable};
-use crate::schema::{constraints, indexes, partitions};
+use crate::table_definition::{constraints, indexes, partitions};
+use sql_engine::catalog::stored::Key;
+use sql_engine::catalog::{Catalog, Edit, StoredTable};
 use sql_query::schema::{ColumnId, ForeignKey, Table, TableName, same_name};
 use sql_types::{Error, Result, Type};
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// Checks the new definition of a table against its parents and children, and spells the columns
 /// of its parents as they do. `strict` is `foreign_key_checks`.
-pub fn check(catalog: &Catalog, old: &Table, new: &mut Table, strict: bool) -> Result<()> {
+pub(crate) fn check(catalog: &Catalog, old: &Table, new: &mut Table, strict: bool) -> Result<()> {
     let mut keys = new.foreign_keys.clone();
     for key in &mut keys {
         let is_new = !is_in(old, key);
@@ -43,7 +43,7 @@ pub fn check(catalog: &Catalog, old: &Table, new: &mut Table, strict: bool) -> R
 
 /// Checks a table that gets `name` against the foreign keys that name it already. They were made,
 /// or have lost their parent, while `foreign_key_checks` was off.
-pub fn check_as_parent(
+pub(crate) fn check_as_parent(
     catalog: &Catalog,
     (name, stored): (&TableName, &StoredTable),
     strict: bool,
@@ -63,7 +63,7 @@ pub fn check_as_parent(
 }
 
 /// Whether a table has this very foreign key.
-pub fn is_in(table: &Table, key: &ForeignKey) -> bool {
+pub(crate) fn is_in(table: &Table, key: &ForeignKey) -> bool {
     table.foreign_keys.iter().any(|known| {
         (&known.name, &known.columns, &known.parent) == (&key.name, &key.columns, &key.parent)
     })
@@ -71,7 +71,7 @@ pub fn is_in(table: &Table, key: &ForeignKey) -> bool {
 
 /// Stores a table in place of `old`, and lets the foreign keys of its children follow its new name
 /// and those of its columns.
-pub fn store(edit: &mut Edit, old: Option<&Table>, mut new: StoredTable) -> Result<()> {
+pub(crate) fn store(edit: &mut Edit, old: Option<&Table>, mut new: StoredTable) -> Result<()> {
     if new.table.partitioning.is_some() && edit.catalog().children(&new.table.name).next().is_some()
     {
         return Err(partitions::has_foreign_key());
@@ -109,12 +109,12 @@ pub fn store(edit: &mut Edit, old: Option<&Table>, mut new: StoredTable) -> Resu
 }
 
 /// The names of the tables that have a foreign key to `parent`.
-pub fn children(catalog: &Catalog, parent: &TableName) -> BTreeSet<TableName> {
+pub(crate) fn children(catalog: &Catalog, parent: &TableName) -> BTreeSet<TableName> {
     catalog.children(parent).map(|child| child.table.name.clone()).collect()
 }
 
 /// A foreign key to `parent` from a table that `is_ignored` does not hold for.
-pub fn referrer<'a>(
+pub(crate) fn referrer<'a>(
     catalog: &'a Catalog,
     parent: &'a TableName,
     is_ignored: impl Fn(&TableName) -> bool,

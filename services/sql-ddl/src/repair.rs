@@ -11,11 +11,11 @@
 //! that gets the repair's named lock begins that index again.
 
 use super::retry::{RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
-use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
-use crate::engine::Engine;
-use crate::session::Session;
 use bytes::Bytes;
 use kit::ClusterVersion;
+use sql_engine::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use sql_engine::engine::Engine;
+use sql_engine::session::Session;
 use sql_query::revision::{REVISION, is_outdated, is_readable};
 use sql_query::schema::{Index, IndexId, IndexState, Table, TableId, TableName};
 use sql_query::{Environment, TableWriter, store_error};
@@ -124,7 +124,7 @@ async fn repair_all(engine: &Arc<Engine>) -> Result<()> {
 impl Repair {
     async fn run(&self, engine: &Arc<Engine>) -> Result<()> {
         let session = &mut Session::internal(Arc::clone(engine)).await?;
-        let text = format!("REPAIR TABLE {}", crate::text::quote_name(&self.table.name));
+        let text = format!("REPAIR TABLE {}", sql_engine::text::quote_name(&self.table.name));
         session.process.begin(Some(text.as_bytes()), Some(&self.table.database));
         self.lock_table(session).await?.rollback().await;
         self.pass(session, Pass::RemoveStale).await?;

@@ -1,10 +1,10 @@
 //! How index builds, rebuilds and repairs wait and retry when the cluster fails one of their steps.
 
-pub use crate::binlog::is_transient;
+pub use sql_engine::binlog::is_transient;
 
-use crate::engine::Engine;
 use handle::locked;
 use kit::resources::tasks::supervise;
+use sql_engine::engine::Engine;
 use sql_query::store_error;
 use sql_store::{Mode, NamedLock, Session, Wait};
 use sql_types::Result;

@@ -1,14 +1,14 @@
 //! CREATE VIEW, ALTER VIEW and DROP VIEW.
 
 use super::operation::Operation;
-use crate::catalog::stored::{Key, Record};
-use crate::catalog::{Object, StoredView, wrong_kind};
-use crate::schema::draft::check_name;
-use crate::syntax::cursor::{NAME_MAX, Name};
-use crate::syntax::definition::{CreateView, ExistingView};
-use crate::text::quote_names;
-use crate::views::expanded_view;
-use crate::{access, binlog};
+use crate::table_definition::draft::check_name;
+use crate::view_columns::expanded_view;
+use sql_engine::catalog::stored::{Key, Record};
+use sql_engine::catalog::{Object, StoredView, wrong_kind};
+use sql_engine::syntax::cursor::{NAME_MAX, Name};
+use sql_engine::syntax::definition::{CreateView, ExistingView};
+use sql_engine::text::quote_names;
+use sql_engine::{access, binlog};
 use sql_query::schema::{View, same_name};
 use sql_types::{Error, Result};
 use std::collections::BTreeSet;

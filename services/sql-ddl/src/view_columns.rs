@@ -1,14 +1,16 @@
 //! Plans a view's query against a catalog, to find the types of its columns or to expand it.
 
-use crate::access::INFORMATION_SCHEMA;
-use crate::builtins::{functions, variables};
-use crate::catalog::stored::Record;
-use crate::catalog::{Catalog, Edit, Object, StoredView};
-use crate::schema::{columns, draft, system_tables};
-use crate::session::Session;
-use crate::syntax::definition::CreateView;
-use crate::text::{quote_name, quote_names};
+use crate::table_definition::columns;
 use futures_util::future::BoxFuture;
+use sql_engine::access::INFORMATION_SCHEMA;
+use sql_engine::builtins::{functions, variables};
+use sql_engine::catalog::stored::Record;
+use sql_engine::catalog::{Catalog, Edit, Object, StoredView};
+use sql_engine::schema::system_tables;
+use sql_engine::schema::{empty_table, plain_column};
+use sql_engine::session::Session;
+use sql_engine::syntax::definition::CreateView;
+use sql_engine::text::{quote_name, quote_names};
 use sql_query::schema::{Table, TableName, View, same_name};
 use sql_query::{Privilege, Relation, Settings, StoredFunction, VariableScope};
 use sql_store::Transaction;
@@ -28,10 +30,10 @@ pub fn describe_view(
     let plan = query.for_description().plan(&mut planner, cx, &[]);
     let plan = plan.map_err(|error| view.failure(error))?;
     let mut table =
-        Arc::unwrap_or_clone(draft::empty(view.name.clone(), cx.collation, false, cx).table);
+        Arc::unwrap_or_clone(empty_table(view.name.clone(), cx.collation, false, cx).table);
     for (name, result) in view.columns.iter().zip(plan.columns().unwrap_or_default()) {
         let mut column =
-            columns::plain(&mut table, name.clone(), columns::type_for_result(name, &result.ty)?);
+            plain_column(&mut table, name.clone(), columns::type_for_result(name, &result.ty)?);
         column.ty.nullable = result.ty.nullable;
         column.default =
             result.origin.as_ref().and_then(|(it, at)| it.columns[*at].default.clone());
@@ -190,7 +192,7 @@ impl sql_query::Session for Planner<'_> {
 
 /// Expands the views that an earlier release has stored, before `edit` changes what they name. A
 /// view that cannot be expanded now, as when its table is missing, stays as it is.
-pub fn expand_stored(session: &Session, edit: &mut Edit) -> Result<()> {
+pub(crate) fn expand_stored(session: &Session, edit: &mut Edit) -> Result<()> {
     let mut views = Vec::new();
     for object in edit.catalog().objects.values() {
         if let Object::View(stored) = object

@@ -38,14 +38,14 @@ const fn action(name: &'static str, about: &'static str, audited: bool) -> Actio
 pub const SELECT: Action = action("select", "Read the rows of DATABASE.TABLE", false);
 pub const INSERT: Action = action("insert", "Add rows to DATABASE.TABLE", false);
 pub const UPDATE: Action = action("update", "Change rows of DATABASE.TABLE", false);
-pub const DELETE: Action = action("delete", "Remove rows from DATABASE.TABLE", false);
+pub(crate) const DELETE: Action = action("delete", "Remove rows from DATABASE.TABLE", false);
 pub const CREATE: Action = action("create", "Create the table or view DATABASE.TABLE", true);
 pub const DROP: Action = action("drop", "Drop or truncate DATABASE.TABLE", true);
 pub const ALTER: Action = action("alter", "Change the definition of DATABASE.TABLE", true);
 pub const INDEX: Action = action("index", "Add and drop indexes of DATABASE.TABLE", true);
 pub const REFERENCES: Action = action("references", "Add a foreign key to DATABASE.TABLE", false);
 pub const TEMPORARY: Action = action("temporary", "Create the temporary DATABASE.TABLE", false);
-pub const LOCK: Action = action("lock", "Use LOCK TABLES on DATABASE.TABLE", false);
+pub(crate) const LOCK: Action = action("lock", "Use LOCK TABLES on DATABASE.TABLE", false);
 pub const SHOW_VIEW: Action =
     action("showview", "Read the definition of the view DATABASE.TABLE", false);
 pub const TRIGGER: Action =
@@ -69,14 +69,15 @@ pub const ADMIN: Action =
 pub const CREATE_VIEW: Action = action("createview", "Create the view DATABASE.TABLE", true);
 pub const MONITOR: Action =
     action("monitor", "See the state of the binlog and of replication; on server", false);
-pub const RELOAD: Action = action("reload", "Use FLUSH, also WITH READ LOCK; on server", true);
-pub const CONNECTIONS: Action =
+pub(crate) const RELOAD: Action =
+    action("reload", "Use FLUSH, also WITH READ LOCK; on server", true);
+pub(crate) const CONNECTIONS: Action =
     action("connections", "KILL any session, and write despite read_only; on server", true);
-pub const VARIABLES: Action =
+pub(crate) const VARIABLES: Action =
     action("variables", "Use SET GLOBAL, and set sql_log_bin; on server", true);
 pub const ANY_DEFINER: Action =
     action("anydefiner", "Name any account as a DEFINER; on server", true);
-pub const RECOVER: Action =
+pub(crate) const RECOVER: Action =
     action("recover", "See and finish the XA branches of all users; on server", true);
 
 /// The actions that another one includes, each with that other one.
@@ -90,6 +91,7 @@ const INCLUDED: [(Action, Action); 7] = [
     (RECOVER, ADMIN),
 ];
 
+/// All of SQL's permissions.
 pub const ACTIONS: &[Action] = &[
     SELECT,
     INSERT,
@@ -126,6 +128,7 @@ const STRICT: Action = action("strict", "", false);
 
 /// The resource of the actions that concern no database.
 pub const SERVER: &str = "server";
+/// The name of that database.
 pub const INFORMATION_SCHEMA: &str = "information_schema";
 
 /// The actions that make a table visible to a user. CREATE does so by including CREATE VIEW.
@@ -179,12 +182,14 @@ pub const EMPTY_PRIVILEGES: &[&str] = &["USAGE", "SHOW DATABASES"];
 
 /// The account that a stored program belongs to, as its statement has named it.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Definer {
     pub user: String,
     pub host: String,
 }
 
 impl Definer {
+    /// The error for a definer who has no account.
     pub fn missing(&self) -> Error {
         let Definer { user, host } = self;
         let message = format!("The user specified as a definer ('{user}'@'{host}') does not exist");
@@ -231,12 +236,12 @@ impl Access {
     }
 
     /// The result of CURRENT_USER().
-    pub fn current_user(&self) -> String {
+    pub(crate) fn current_user(&self) -> String {
         format!("{}@{}", self.name.0, self.name.1)
     }
 
     /// The result of CURRENT_ROLE().
-    pub fn current_role(&self) -> String {
+    pub(crate) fn current_role(&self) -> String {
         let Some(caller) = self.caller.as_ref().filter(|_| !self.roles.is_empty()) else {
             return "NONE".into();
         };
@@ -246,20 +251,23 @@ impl Access {
         if names.is_empty() { "NONE".into() } else { names.join(",") }
     }
 
+    /// The active roles.
     pub fn roles(&self) -> &BTreeSet<String> {
         &self.roles
     }
 
+    /// Replaces the active roles.
     pub fn set_roles(&mut self, roles: BTreeSet<String>) {
         self.roles = roles;
     }
 
+    /// Who has logged in, or `None` for the node itself.
     pub fn caller(&self) -> Option<&Caller> {
         self.caller.as_ref()
     }
 
     /// How long the user's quota lets a statement run.
-    pub fn statement_time_max(&self) -> Option<Duration> {
+    pub(crate) fn statement_time_max(&self) -> Option<Duration> {
         self.context.users().statement_time_max(self.caller.as_ref()?)
     }
 
@@ -275,7 +283,7 @@ impl Access {
     }
 
     /// Undoes [`limit_to`](Access::limit_to) with what that has returned.
-    pub fn restore_limit(&mut self, authors: Authors) {
+    pub(crate) fn restore_limit(&mut self, authors: Authors) {
         self.authors = authors;
     }
 
@@ -331,6 +339,7 @@ impl Access {
         authors.find(limits).map(|(name, _)| name)
     }
 
+    /// The user's name.
     pub fn user(&self) -> &str {
         &self.user
     }
@@ -356,7 +365,7 @@ impl Access {
 
     /// What a routine with SQL SECURITY INVOKER may do, unless that is the same as now. `view` is
     /// the definer of the view that calls it. A client that calls it directly lends it all rights.
-    pub fn of_invoker(&self, view: Option<&str>, authors: &Authors) -> Option<Access> {
+    pub(crate) fn of_invoker(&self, view: Option<&str>, authors: &Authors) -> Option<Access> {
         let is_definer = self.context.behalf().is_some();
         let mut user = match view {
             Some(name) => self.of_user(name).unwrap_or_else(|| self.borrowing(self.clone())),
@@ -426,6 +435,7 @@ impl Access {
         Some(self.borrowing(access))
     }
 
+    /// Whether the user is that definer.
     pub fn is_definer(&self, definer: &Definer) -> bool {
         let identity = |it: &Access| it.caller.as_ref().map(|it| (it.user.clone(), it.incarnation));
         self.of_definer(definer).is_some_and(|it| identity(&it) == identity(self))
@@ -442,6 +452,7 @@ impl Access {
             || definer.is_some_and(|it| self.is_definer(it))
     }
 
+    /// Fails unless the user has a privilege on a routine.
     pub fn require_routine(
         &self,
         action: &Action,
@@ -462,12 +473,13 @@ impl Access {
     }
 
     /// Returns soon after the user has lost a privilege on the server.
-    pub async fn until_denied_on_server(&self, action: &Action) {
+    pub(crate) async fn until_denied_on_server(&self, action: &Action) {
         while self.may_on_server(action) {
             self.context.database().sleep(RECHECK).await;
         }
     }
 
+    /// The client's host, as errors show it.
     pub fn host(&self) -> String {
         match &self.caller {
             Some(caller) if !caller.address.ip().is_loopback() => caller.address.ip().to_string(),
@@ -475,10 +487,12 @@ impl Access {
         }
     }
 
+    /// Whether the user has a privilege on a table.
     pub fn may(&self, action: &Action, table: &TableName) -> bool {
         self.allows(action, &resource_of(table))
     }
 
+    /// Whether the user has a privilege on the server.
     pub fn may_on_server(&self, action: &Action) -> bool {
         self.allows(action, SERVER)
     }
@@ -533,7 +547,7 @@ impl Access {
     }
 
     /// Checks FOR UPDATE, apart from SELECT.
-    pub fn require_locking_read(&self, table: &TableName) -> Result<()> {
+    pub(crate) fn require_locking_read(&self, table: &TableName) -> Result<()> {
         let may_lock = [UPDATE, DELETE, LOCK].iter().any(|it| self.may(it, table));
         if may_lock || !self.is_strict() || self.authorize(&LOCK, &resource_of(table)) {
             return Ok(());
@@ -555,7 +569,11 @@ impl Access {
     }
 
     /// Records an allowed change of these tables' rows, if such writes are audited.
-    pub fn audit_write<'a>(&self, action: &Action, tables: impl Iterator<Item = &'a TableName>) {
+    pub(crate) fn audit_write<'a>(
+        &self,
+        action: &Action,
+        tables: impl Iterator<Item = &'a TableName>,
+    ) {
         let Some(caller) = &self.caller else { return };
         let resources: BTreeSet<String> = tables.map(resource_of).collect();
         if !resources.is_empty() {
@@ -564,6 +582,7 @@ impl Access {
         }
     }
 
+    /// Fails unless the user has a privilege on a table.
     pub fn require(&self, action: &Action, table: &TableName) -> Result<()> {
         if table.database.eq_ignore_ascii_case(INFORMATION_SCHEMA) && *action != SELECT {
             return Err(self.database_denied(INFORMATION_SCHEMA));
@@ -575,12 +594,14 @@ impl Access {
         Err(self.table_denied(verb, &table.name))
     }
 
+    /// The same for a database.
     pub fn require_database(&self, action: &Action, database: &str) -> Result<()> {
         let allowed = !database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
             && self.authorize(action, &database_resource(database));
         if allowed { Ok(()) } else { Err(self.database_denied(database)) }
     }
 
+    /// Fails unless the user has a privilege on the server.
     pub fn require_on_server(&self, action: &Action) -> Result<()> {
         if self.authorize(action, SERVER) {
             return Ok(());
@@ -592,20 +613,24 @@ impl Access {
         Err(Error::new(1227, message))
     }
 
+    /// The error for a missing privilege on a table.
     pub fn table_denied(&self, verb: &str, table: &str) -> Error {
         let who = self.account();
         Error::new(1142, format!("{verb} command denied to user {who} for table '{table}'"))
     }
 
+    /// The same for a database.
     pub fn database_denied(&self, database: &str) -> Error {
         let who = self.account();
         Error::new(1044, format!("Access denied for user {who} to database '{database}'"))
     }
 
+    /// The user as `'name'@'host'`.
     pub fn account(&self) -> String {
         format!("'{}'@'{}'", self.name.0, self.host())
     }
 
+    /// Whether the user or an active role may do something with a resource.
     pub fn allows(&self, action: &Action, resource: &str) -> bool {
         let may = |caller| {
             self.context.may(caller, action, resource) || self.role_allows(caller, action, resource)
@@ -655,6 +680,7 @@ fn resource_of(table: &TableName) -> String {
     table_resource(&table.database, &table.name)
 }
 
+/// A table's name in rules.
 pub fn table_resource(database: &str, table: &str) -> String {
     let mut resource = String::with_capacity(database.len() + 1 + table.len());
     push_escaped(database, &mut resource);

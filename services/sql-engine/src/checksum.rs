@@ -58,7 +58,7 @@ async fn sum(
     let text = format!("SELECT {columns} FROM {database}.{table_name} LIMIT {}", u64::MAX);
     let (statement, mut sum) =
         (sql_query::parse(text.as_bytes(), cx.mode)?, Sum { table, total: 0 });
-    Box::pin(query::run_once(session, cx, &statement, &mut sum)).await?;
+    query::run_once(session, cx, &statement, &mut sum).await?;
     let layout =
         |table: &Table| Vec::from_iter(table.columns.iter().map(|it| (it.id, it.ty.clone())));
     if layout(&session.base_table(name)?.table) != layout(&sum.table) {

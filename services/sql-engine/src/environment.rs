@@ -9,7 +9,7 @@ use crate::restore::STAGED;
 use crate::schema::system_tables;
 use crate::session::Session;
 use crate::syntax::program::Kind;
-use crate::{binlog, information_schema, topic_tables};
+use crate::{binlog, topic_tables};
 use futures_util::future::BoxFuture;
 use sql_query::StoredFunction;
 use sql_query::schema::{Statistics, Table, TableId, TableName};
@@ -101,7 +101,7 @@ impl sql_query::Session for Session {
             // This makes the analyzer look at the table.
             self.transactions.changes.add(&stored.table, 0, 0);
         }
-        let known = information_schema::statistics::of(self, stored);
+        let known = self.statistics_of(stored);
         (stored.statistics.is_some() || known.rows >= SMALL_ROWS).then(|| Arc::new(known))
     }
 
@@ -148,14 +148,9 @@ impl sql_query::Session for Session {
         Box::pin(async move {
             match self.tables.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
                 Some((_, rows)) => Ok(rows.clone()),
-                None if table.name.name == crate::digests::TABLE => {
-                    information_schema::digests::rows(self).await
-                }
                 None => {
-                    if table.name.name.ends_with("_variables") {
-                        gtids::load(self).await?;
-                    }
-                    information_schema::rows(self, table, equal).await
+                    let administration = self.engine.administration;
+                    administration.system_rows(self, table, equal).await
                 }
             }
         })

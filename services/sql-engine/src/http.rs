@@ -90,6 +90,7 @@ enum Statements {
     Bytes(Bytes),
 }
 
+/// The paths below `/v1/sql`.
 pub fn routes(engine: Arc<Engine>) -> Router {
     Router::new()
         .route("/v1/sql", post(run_text))

@@ -8,18 +8,21 @@ use sql_query::schema::Table;
 use sql_types::{Result, Value};
 use std::sync::Arc;
 
+/// One row of a listing.
 pub type Row = Vec<Value>;
 
 /// Builds a [`Row`] from values of different types.
+#[macro_export]
 macro_rules! row {
     ($($value:expr),* $(,)?) => { vec![$(sql_types::Value::from($value)),*] };
 }
-pub(crate) use row;
+pub use row;
 
 /// The name under which a WHERE clause finds the rows of its SHOW statement.
 pub const LISTING: &str = "SHOW_RESULT";
 
 /// A result that is computed as a whole.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Listing {
     pub table: Arc<Table>,
     pub rows: Vec<Row>,
@@ -31,10 +34,12 @@ impl Listing {
         Listing::of(headings.split(','), Vec::new())
     }
 
+    /// A listing with separate headings.
     pub fn of<'a>(headings: impl Iterator<Item = &'a str>, rows: Vec<Row>) -> Listing {
         Listing { table: system_tables::make_table(LISTING, headings), rows }
     }
 
+    /// The same with headings that are separated by commas.
     pub fn with(headings: &str, rows: Vec<Row>) -> Listing {
         Listing::of(headings.split(','), rows)
     }
@@ -45,6 +50,7 @@ impl Listing {
         Listing::with(headings, rows.iter().map(pick).collect())
     }
 
+    /// Sends it as the statement's result.
     pub async fn send(self, session: &mut Session, sink: &mut dyn ResultSink) -> Result<Done> {
         let result = |column: &sql_query::schema::Column| {
             let (name, ty) = (column.name.clone(), column.ty.clone());

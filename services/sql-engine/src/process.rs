@@ -22,7 +22,7 @@ use tokio::time::Instant;
 const COUNTER_BITS: u32 = 20;
 const NODES: u64 = 1 << 11;
 /// How much of a statement's text is kept for others to see.
-pub const TEXT_MAX: usize = 4096;
+pub(crate) const TEXT_MAX: usize = 4096;
 /// The text of a session that sends the binlog.
 pub const BINLOG_DUMP: &str = "Binlog Dump";
 /// How much of it `underpin top` gets.
@@ -30,6 +30,7 @@ const LISTED_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One session.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Process {
     pub id: u32,
     /// The user among the cluster's users.
@@ -59,6 +60,7 @@ struct Activity {
 
 /// A line of the process list.
 #[derive(Clone, Default, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct ProcessRow {
     pub id: u32,
     pub user: String,
@@ -74,6 +76,7 @@ pub struct ProcessRow {
 
 /// What a replica has said about itself.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct ReplicaRow {
     pub server_id: u32,
     pub host: String,
@@ -83,6 +86,7 @@ pub struct ReplicaRow {
 
 /// What INNODB_TRX tells about a session's latest transaction.
 #[derive(Clone, Default, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct TransactionRow {
     /// It is unknown for a node's own work.
     pub isolation: Option<Cow<'static, str>>,
@@ -93,7 +97,7 @@ pub struct TransactionRow {
 
 impl Process {
     /// Lets KILL end the long work of a request, and an interrupt of the request end the statement.
-    pub fn attach(&self, request: &resources::Request) {
+    pub(crate) fn attach(&self, request: &resources::Request) {
         self.forget_interruption();
         let interruption = self.interruption.subscribe();
         request.end_when(move || *interruption.borrow() >= Interruption::Query);
@@ -123,16 +127,22 @@ impl Process {
         }
     }
 
-    pub fn set_replica(&self, replica: ReplicaRow) {
+    pub(crate) fn set_replica(&self, replica: ReplicaRow) {
         locked(&self.activity).row.replica = Some(replica);
     }
 
+    /// Sets what the process list shows as its state.
     pub fn set_state(&self, state: impl Into<Cow<'static, str>>) {
         locked(&self.activity).row.state = state.into();
     }
 
     /// Notes the transaction in which the running statement uses tables.
-    pub fn set_transaction(&self, txn: &Transaction, is_read_only: bool, foreign_key_checks: bool) {
+    pub(crate) fn set_transaction(
+        &self,
+        txn: &Transaction,
+        is_read_only: bool,
+        foreign_key_checks: bool,
+    ) {
         let isolation = Some(Cow::Borrowed(match txn.isolation() {
             Isolation::ReadCommitted => "READ COMMITTED",
             Isolation::RepeatableRead => "REPEATABLE READ",
@@ -145,7 +155,7 @@ impl Process {
     }
 
     /// Counts rows that a transaction is about to change.
-    pub fn count_changes(&self, txn: &Transaction, rows: u64) {
+    pub(crate) fn count_changes(&self, txn: &Transaction, rows: u64) {
         let before = if txn.has_writes() { self.rows_modified.load(Relaxed) } else { 0 };
         self.rows_modified.store(before + rows, Relaxed);
     }
@@ -161,17 +171,18 @@ impl Process {
         });
     }
 
+    /// Ends its statement, or its whole session.
     pub fn kill(&self, query_only: bool) {
         let new = if query_only { Interruption::Query } else { Interruption::Connection };
         self.interruption.send_modify(|interruption| *interruption = new.max(*interruption));
     }
 
-    pub fn note_disconnect(&self) {
+    pub(crate) fn note_disconnect(&self) {
         self.interruption.send_modify(|it| *it = Interruption::Disconnected.max(*it));
     }
 
     /// Runs `work` unless the client goes away first.
-    pub async fn while_connected<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+    pub(crate) async fn while_connected<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         self.request().iter().for_each(resources::Request::end_with_client);
         tokio::select! {
             biased;
@@ -181,7 +192,7 @@ impl Process {
     }
 
     /// Runs `work`, which must not be dropped. If the client goes away, it ends as by KILL QUERY.
-    pub async fn killed_with_client<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn killed_with_client<T>(&self, work: impl Future<Output = T>) -> T {
         self.request().iter().for_each(resources::Request::end_with_client);
         let watch = async {
             self.reaches(Interruption::Disconnected).await;
@@ -210,12 +221,13 @@ impl Process {
         SuspendedLimit { process: self.clone(), deadline: locked(&self.activity).deadline.take() }
     }
 
+    /// Whether its session has been killed.
     pub fn is_killed(&self) -> bool {
         *self.interruption.borrow() == Interruption::Connection
     }
 
     /// Returns when the connection has been killed.
-    pub async fn killed(&self) {
+    pub(crate) async fn killed(&self) {
         self.reaches(Interruption::Connection).await;
     }
 
@@ -319,6 +331,7 @@ impl Processes {
         }
     }
 
+    /// Lists a new session.
     pub fn add(&self, id: u32, owner: Bytes, user: String, host: String) -> Arc<Process> {
         let row = ProcessRow { id, user, host, ..ProcessRow::default() };
         let activity =
@@ -338,6 +351,7 @@ impl Processes {
         }
     }
 
+    /// How many sessions this node has.
     pub fn count(&self) -> usize {
         locked(&self.table).by_id.len()
     }
@@ -402,7 +416,7 @@ impl Processes {
 }
 
 /// The beginning of a statement, for people to read.
-pub fn shortened(text: &[u8]) -> String {
+pub(crate) fn shortened(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(TEXT_MAX)]).into_owned()
 }
 

@@ -9,7 +9,7 @@ const SERVICE: &str = "sql-purge";
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Answers the other nodes.
-pub fn serve(context: &Context) {
+pub(crate) fn serve(context: &Context) {
     let own = context.clone();
     context.peers().named(SERVICE).serve(move |_, _| {
         let context = own.clone();

@@ -16,6 +16,7 @@ use crate::session::binlog::{await_defaults, lacks_defaults};
 use crate::session::transactions::read_only_error;
 use crate::session::{CachedPlan, Dependencies, Scope, Session, WRITERS_LOCK, locks};
 use crate::{binlog, forward, planned, syntax, topic_tables};
+use futures_util::future::BoxFuture;
 use sql_query::schema::{IndexId, Table, TableId, TableKind, TableName};
 use sql_query::{Environment, Outcome, Plan, Statement, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -26,17 +27,17 @@ use std::sync::Arc;
 const ATTEMPTS: u32 = 5;
 
 /// Runs a statement without parameters, and forgets its plan.
-pub async fn run_once(
-    session: &mut Session,
-    cx: &mut Context,
-    statement: &Statement,
-    sink: &mut dyn ResultSink,
-) -> Result<Done> {
-    run(session, cx, statement, &mut None, &[], sink).await
+pub fn run_once<'a>(
+    session: &'a mut Session,
+    cx: &'a mut Context,
+    statement: &'a Statement,
+    sink: &'a mut dyn ResultSink,
+) -> BoxFuture<'a, Result<Done>> {
+    Box::pin(async move { run(session, cx, statement, &mut None, &[], sink).await })
 }
 
 /// The same for a statement that a client has sent as text.
-pub async fn run_unprepared(
+pub(crate) async fn run_unprepared(
     session: &mut Session,
     cx: &mut Context,
     statement: &Statement,
@@ -49,22 +50,24 @@ pub async fn run_unprepared(
 }
 
 /// The value and the type of an expression.
-pub async fn evaluate(
-    session: &mut Session,
-    cx: &mut Context,
-    text: &[u8],
-) -> Result<(Value, Type)> {
-    let text = [b"SELECT (", text, b") LIMIT 1"].concat();
-    let query = sql_query::parse(&text, cx.mode)?.for_assignment();
-    let (found_rows, mut result) =
-        (session.diagnostics.found_rows, Collected::with_limit(usize::MAX));
-    Box::pin(run_or_forward(session, cx, query, &text, &mut result)).await?;
-    session.diagnostics.found_rows = found_rows;
-    let value = result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default();
-    Ok((value, result.columns.pop().map_or_else(Type::null, |column| column.ty)))
+pub fn evaluate<'a>(
+    session: &'a mut Session,
+    cx: &'a mut Context,
+    text: &'a [u8],
+) -> BoxFuture<'a, Result<(Value, Type)>> {
+    Box::pin(async move {
+        let text = [b"SELECT (", text, b") LIMIT 1"].concat();
+        let query = sql_query::parse(&text, cx.mode)?.for_assignment();
+        let (found_rows, mut result) =
+            (session.diagnostics.found_rows, Collected::with_limit(usize::MAX));
+        run_or_forward(session, cx, query, &text, &mut result).await?;
+        session.diagnostics.found_rows = found_rows;
+        let value = result.rows.pop().and_then(|mut row| row.pop()).unwrap_or_default();
+        Ok((value, result.columns.pop().map_or_else(Type::null, |column| column.ty)))
+    })
 }
 
-pub async fn run(
+pub(crate) async fn run(
     session: &mut Session,
     cx: &mut Context,
     statement: &Statement,
@@ -154,7 +157,7 @@ pub async fn run(
 
 /// Makes sure that the definitions of `tables` are current and stay so while the statement runs,
 /// and that it may write those that it does. Returns false if the catalog has changed.
-pub async fn open_tables(
+pub(crate) async fn open_tables(
     session: &mut Session,
     scope: &mut Scope,
     tables: &[(Arc<Table>, bool)],
@@ -393,7 +396,7 @@ async fn lock_definitions(
 
 /// Fails if the transaction's snapshot is older than the rows of one of the tables. Returns false
 /// if it lacks indexes that are not yet `hidden`, and adds them.
-pub async fn check_snapshot(
+pub(crate) async fn check_snapshot(
     session: &Session,
     scope: &Scope,
     tables: &[(Arc<Table>, bool)],

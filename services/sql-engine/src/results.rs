@@ -30,7 +30,7 @@ pub trait ResultSink: RowSink {
 }
 
 /// Counts the rows on their way to another sink.
-pub struct Counting<'a> {
+pub(crate) struct Counting<'a> {
     pub sink: &'a mut dyn ResultSink,
     pub rows: u64,
 }
@@ -70,7 +70,7 @@ pub struct Presentation {
 }
 
 impl Presentation {
-    pub fn collation_for(&self, ty: &Type) -> Collation {
+    pub(crate) fn collation_for(&self, ty: &Type) -> Collation {
         self.collation.unwrap_or(ty.collation)
     }
 
@@ -83,6 +83,7 @@ impl Presentation {
 }
 
 /// A result in memory.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Collected {
     pub columns: Vec<ResultColumn>,
     pub rows: Vec<Vec<Value>>,
@@ -97,13 +98,13 @@ pub struct Collected {
 }
 
 impl Collected {
-    pub fn with_limit(bytes_max: usize) -> Collected {
+    pub(crate) fn with_limit(bytes_max: usize) -> Collected {
         let (columns, rows, presentation, outcome, earlier, discards) = Default::default();
         Collected { columns, rows, presentation, outcome, earlier, discards, bytes_max, bytes: 0 }
     }
 
     /// One that keeps no rows.
-    pub fn discarding() -> Collected {
+    pub(crate) fn discarding() -> Collected {
         Collected { discards: true, ..Collected::default() }
     }
 
@@ -117,7 +118,7 @@ impl Collected {
     }
 
     /// How many more bytes it would take.
-    pub fn room(&self) -> usize {
+    pub(crate) fn room(&self) -> usize {
         self.bytes_max.saturating_sub(self.bytes)
     }
 
@@ -173,6 +174,7 @@ impl RowSink for Collected {
 
 /// What a session remembers of its last statements.
 #[derive(Default)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Diagnostics {
     /// For SHOW WARNINGS.
     pub warnings: Vec<Warning>,
@@ -180,17 +182,17 @@ pub struct Diagnostics {
     pub warning_count: usize,
     /// The number that the answer to the last statement carries.
     pub reported: usize,
-    pub row_count: i64,
+    pub(crate) row_count: i64,
     pub found_rows: u64,
     pub last_insert_id: u64,
     /// The argument of LAST_INSERT_ID(x) in the running statement.
-    pub assigned_insert_id: Option<u64>,
+    pub(crate) assigned_insert_id: Option<u64>,
     /// Of the running statement.
     pub rows_examined: u64,
 }
 
 impl Diagnostics {
-    pub fn error_count(&self) -> usize {
+    pub(crate) fn error_count(&self) -> usize {
         self.warnings.iter().filter(|warning| matches!(warning.level, Level::Error)).count()
     }
 
@@ -204,7 +206,12 @@ impl Diagnostics {
         }
     }
 
-    pub fn end_statement(&mut self, cx: &Context, result: Result<&Done, &Error>, keeps: bool) {
+    pub(crate) fn end_statement(
+        &mut self,
+        cx: &Context,
+        result: Result<&Done, &Error>,
+        keeps: bool,
+    ) {
         (self.reported, self.assigned_insert_id) = (cx.warning_count(), None);
         self.row_count = match result {
             Ok(Done::Ok(outcome)) => outcome.affected_rows as i64,
@@ -226,12 +233,14 @@ impl Diagnostics {
         self.warnings.push(Warning { level: Level::Error, error: error.clone() });
     }
 
+    /// Forgets the warnings.
     pub fn clear(&mut self) {
         (self.warning_count, self.warnings) = (0, Vec::new());
     }
 }
 
 /// How a statement has ended.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Done {
     Ok(Outcome),
     /// Its rows have gone to the sink.

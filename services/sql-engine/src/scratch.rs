@@ -21,6 +21,7 @@ pub struct Scratch {
 }
 
 impl Scratch {
+    /// It sends no request until it is used.
     pub fn new(store: Store, node: u64) -> Scratch {
         Scratch { store, node, swept: OnceCell::new() }
     }
@@ -58,7 +59,7 @@ impl Scratch {
     }
 
     /// Removes what the node's earlier processes left behind.
-    pub async fn sweep_once(&self) -> Result<()> {
+    pub(crate) async fn sweep_once(&self) -> Result<()> {
         let sweep = || async {
             let prefix = scratch_prefix(self.node);
             let txn = self.store.begin(Isolation::ReadCommitted);

@@ -7,17 +7,21 @@ use kit::Listener;
 pub const SERVES_BACKUP: &str = "serves_backup";
 
 /// Clients choose their dialect by this text.
-pub const VERSION: &str = "8.4.0-Underpin";
+pub(crate) const VERSION: &str = "8.4.0-Underpin";
 
 /// The state of the applier by which `underpin import` knows that it can resume.
 pub const IMPORTING: &str = "Waiting for an import to end";
 
+/// The setting for how long the binlog is kept.
 pub const BINLOG_RETENTION: &str = "binlog_retention_hours";
 
+/// The setting for whether accounts are limited to their hosts.
 pub const ACCOUNT_HOSTS: &str = "account_hosts";
 
+/// The setting for the program that fences a former source.
 pub const FENCE_COMMAND: &str = "fence_command";
 
+/// The listener for MySQL's protocol.
 pub const MYSQL: Listener = Listener {
     name: "mysql",
     protocol: "MySQL",

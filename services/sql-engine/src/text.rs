@@ -28,7 +28,7 @@ pub fn quote_string(text: &str) -> String {
 
 /// A hexadecimal literal.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold("0x".to_owned(), |text, byte| text + &format!("{byte:02X}"))
+    format!("0x{}", ::hex::encode_upper(bytes))
 }
 
 /// A name as a part of a rule, in which it can hold no separator and no wildcard.
@@ -39,7 +39,7 @@ pub fn escape(name: &str) -> String {
 }
 
 /// Appends the same to a text.
-pub fn push_escaped(name: &str, escaped: &mut String) {
+pub(crate) fn push_escaped(name: &str, escaped: &mut String) {
     for byte in name.bytes() {
         match byte.is_ascii_alphanumeric() || b"_-$".contains(&byte) {
             true => escaped.push(byte.into()),

@@ -8,7 +8,7 @@
 
 use crate::access::Access;
 use crate::catalog::{Catalog, Object, StoredTable};
-use crate::schema::draft;
+use crate::schema::empty_table;
 use crate::schema::system_tables::has_topic_tables;
 use crate::session::Session;
 use sql_query::schema::{Table, TableKind, TableName};
@@ -20,12 +20,12 @@ use std::time::Duration;
 use topics::permissions::{GROUP, MANAGE, READ, WRITE};
 
 /// The tables as a user reaches them.
-pub fn client(session: &Session, user: &Access) -> Client {
+pub(crate) fn client(session: &Session, user: &Access) -> Client {
     Client::new(&session.engine.topic_tables, user.context(), user.callers())
 }
 
 /// A table for the planner.
-pub fn table(session: &mut Session, name: &TableName) -> Result<Arc<Table>> {
+pub(crate) fn table(session: &mut Session, name: &TableName) -> Result<Arc<Table>> {
     let mut found = Some(offsets_table()).filter(|table| table.name == *name);
     if name.database == TOPICS {
         found = session.engine.topic_tables.known(&name.name);
@@ -35,7 +35,7 @@ pub fn table(session: &mut Session, name: &TableName) -> Result<Arc<Table>> {
 }
 
 /// The permissions on groups are checked for each row.
-pub fn check_privilege(
+pub(crate) fn check_privilege(
     session: &Session,
     user: &Access,
     it: Privilege,
@@ -69,13 +69,16 @@ pub fn check_privilege(
 }
 
 /// Whether the user sees the offsets of the group that is the only argument.
-pub fn may_use_group(session: &Session, arguments: &[Value]) -> Value {
+pub(crate) fn may_use_group(session: &Session, arguments: &[Value]) -> Value {
     let group = arguments.first().and_then(Value::as_str);
     group.is_some_and(|group| client(session, &session.access).may(&GROUP, group)).into()
 }
 
 /// Loads the tables that the planner has asked for, and returns whether it would get others now.
-pub async fn reload(session: &Session, asked: &[(String, Option<TableKind>)]) -> Result<bool> {
+pub(crate) async fn reload(
+    session: &Session,
+    asked: &[(String, Option<TableKind>)],
+) -> Result<bool> {
     let mut has_changed = false;
     for (topic, kind) in asked {
         let current = session.engine.topic_tables.load(topic, Duration::ZERO).await?;
@@ -85,7 +88,7 @@ pub async fn reload(session: &Session, asked: &[(String, Option<TableKind>)]) ->
 }
 
 /// Plans a statement with the current tables of its topics.
-pub async fn plan(
+pub(crate) async fn plan(
     session: &mut Session,
     statement: &Statement,
     cx: &mut Context,
@@ -101,7 +104,10 @@ pub async fn plan(
 }
 
 /// Whether the topics among a plan's tables still exist, and have the same columns.
-pub async fn are_current(session: &mut Session, tables: &[(Arc<Table>, bool)]) -> Result<bool> {
+pub(crate) async fn are_current(
+    session: &mut Session,
+    tables: &[(Arc<Table>, bool)],
+) -> Result<bool> {
     for (table, _) in tables.iter().filter(|it| matches!(it.0.kind, TableKind::Topic { .. })) {
         let current = session.engine.topic_tables.load(&table.name.name, SCHEMA_LASTS);
         if current.await?.is_none_or(|current| current.kind != table.kind) {
@@ -150,8 +156,7 @@ pub async fn objects(
         }
     }
     let object = |table: Arc<Table>| {
-        let empty =
-            draft::empty(table.name.clone(), Collation::DEFAULT, false, &Context::default());
+        let empty = empty_table(table.name.clone(), Collation::DEFAULT, false, &Context::default());
         Object::Table(Arc::new(StoredTable { table, ..empty }))
     };
     Ok(tables.into_iter().map(object).collect())

@@ -15,7 +15,10 @@ struct Layered {
 /// A crate's folder, a name, and the words of which a file's path must have one to use that name.
 const CONFINED: &[(&str, &str, &[&str])] = &[
     ("crates/node/src/", "Node", &["node/"]),
-    ("services/sql/src/", "replication::", &["replication", "binlog", "replica_safety", "forward"]),
+    ("services/sql-engine/src/", "replication::", &["replication", "binlog", "forward"]),
+    ("services/sql-ddl/src/", "replication::", &["replica_safety"]),
+    ("services/sql-admin/src/", "replication::", &["replication"]),
+    ("services/sql-cli/src/", "replication::", &["binlog"]),
 ];
 
 const FOLDERS: &[Layered] = &[
@@ -217,7 +220,7 @@ const FOLDERS: &[Layered] = &[
         ],
     },
     Layered {
-        root: "services/sql/src/",
+        root: "services/sql-engine/src/",
         prefix: "crate::",
         layers: &[
             "settings",
@@ -240,33 +243,21 @@ const FOLDERS: &[Layered] = &[
             "results",
             "variables",
             "engine",
-            "usage",
-            "promotion",
-            "creators",
             "session",
             "topic_tables",
             "binlog",
             "builtins",
-            "views",
             "listing",
-            "information_schema",
             "environment",
             "planned",
-            "maintenance",
-            "analyzer",
             "forward",
             "query",
             "checksum",
-            "ddl",
             "load",
             "statements",
             "execution",
-            "scheduler",
             "wire",
             "http",
-            "cli",
-            "replication",
-            "tests",
         ],
     },
 ];
@@ -359,12 +350,18 @@ mod tests {
     #[test]
     fn a_module_uses_only_earlier_ones() {
         let is_refused = |path, text| messages(path, text)[0].contains("may not use");
-        assert!(messages("services/sql/src/query.rs", "use crate::{access, forward};").is_empty());
         assert!(
-            messages("services/sql/src/session/a.rs", "use crate::syntax::{load, replication};")
+            messages("services/sql-engine/src/query.rs", "use crate::{access, forward};")
                 .is_empty()
         );
-        assert!(is_refused("services/sql/src/query.rs", "use crate::{access, ddl};"));
+        assert!(
+            messages(
+                "services/sql-engine/src/session/a.rs",
+                "use crate::syntax::{load, replication};"
+            )
+            .is_empty()
+        );
+        assert!(is_refused("services/sql-engine/src/query.rs", "use crate::{access, execution};"));
         assert!(is_refused("crates/state/src/executor/a.rs", "use crate::redis::Call;"));
         assert!(is_refused("crates/gateway/src/resp/conn/a.rs", "use crate::resp::server::a;"));
         assert!(is_refused("crates/node/src/replica/write/mod.rs", "use super::read::Reader;"));
@@ -378,9 +375,9 @@ mod tests {
             ("crates/node/src/tasks/a.rs", "impl Node {}", 1),
             ("crates/node/src/tasks/a.rs", "NodeId // Node", 0),
             ("crates/node/src/node/a.rs", "impl Node {}", 0),
-            ("services/sql/src/ddl/a.rs", "use replication::{Query, row_key};", 1),
-            ("services/sql/src/ddl/a.rs", "::replication::row_key(table)", 1),
-            ("services/sql/src/ddl/replica_safety/a.rs", "replication::row_key(table)", 0),
+            ("services/sql-ddl/src/a.rs", "use replication::{Query, row_key};", 1),
+            ("services/sql-ddl/src/a.rs", "::replication::row_key(table)", 1),
+            ("services/sql-ddl/src/replica_safety/a.rs", "replication::row_key(table)", 0),
         ] {
             assert_eq!(messages(path, text).len(), count, "{path}: {text}");
         }

@@ -1,11 +1,11 @@
 //! The tables of the database `mysql`, and those of `information_schema` about roles.
 
 use super::privileges::{self, Level};
-use crate::access::{ALTER_ROUTINE, EXECUTE, routine_parts, rule_parts};
 use crate::creators::Creators;
-use crate::listing::{Row, row};
-use crate::session::Session;
-use crate::users::{self, Account, Directory, HIDDEN_PASSWORD};
+use sql_engine::access::{ALTER_ROUTINE, EXECUTE, routine_parts, rule_parts};
+use sql_engine::listing::{Row, row};
+use sql_engine::session::Session;
+use sql_engine::users::{self, Account, Directory, HIDDEN_PASSWORD};
 use sql_query::schema::Table;
 use sql_types::Value;
 use std::collections::{BTreeMap, BTreeSet};

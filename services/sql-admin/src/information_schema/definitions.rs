@@ -1,14 +1,15 @@
 //! The rows that describe tables and views, in the order of the columns in `system_tables`.
 
 use super::statistics;
-use crate::access::{self, INFORMATION_SCHEMA};
-use crate::catalog::{Catalog, Object, StoredTable, StoredView};
-use crate::listing::{Row, row};
-use crate::schema::create_table::{action_name, default_text, now_text};
-use crate::schema::indexes::public_indexes;
-use crate::schema::{columns, indexes};
-use crate::session::Session;
 use futures_util::future::try_join_all;
+use sql_ddl::table_definition::create_table::{action_name, default_text, now_text};
+use sql_ddl::table_definition::indexes;
+use sql_ddl::table_definition::indexes::public_indexes;
+use sql_engine::access::{self, INFORMATION_SCHEMA};
+use sql_engine::catalog::{Catalog, Object, StoredTable, StoredView};
+use sql_engine::listing::{Row, row};
+use sql_engine::schema::is_hidden;
+use sql_engine::session::Session;
 use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{layout, store_error};
 use sql_types::{Context, DateTime, Kind, Result, Type, Value};
@@ -63,7 +64,7 @@ pub fn table_columns(session: &Session, table: &Table, cx: &Context) -> Vec<Row>
         _ => table.temporary || session.access.may(action, &table.name),
     });
     let granted = Vec::from_iter(granted.map(|action| action.name)).join(",");
-    let shown = table.columns.iter().filter(|column| !columns::is_hidden(column));
+    let shown = table.columns.iter().filter(|column| !is_hidden(column));
     (1..)
         .zip(shown)
         .map(|(number, column)| column_row(table, column, number, &granted, cx))
@@ -72,7 +73,7 @@ pub fn table_columns(session: &Session, table: &Table, cx: &Context) -> Vec<Row>
 
 pub fn view_columns(session: &Session, catalog: &Catalog, stored: &StoredView) -> Result<Vec<Row>> {
     let cx = session.new_context();
-    let table = crate::views::describe_view(session, catalog, &stored.view, &cx)?;
+    let table = sql_ddl::view_columns::describe_view(session, catalog, &stored.view, &cx)?;
     Ok(table_columns(session, &table, &cx))
 }
 
@@ -86,18 +87,18 @@ pub fn view(session: &Session, catalog: &Catalog, object: &Object) -> Option<Row
     let definer = format!("{}@{}", definer.user, definer.host);
     let security = stored.security();
     let check = if stored.view.checks_writes { "CASCADED" } else { "NONE" };
-    let updatable = yes_no(crate::views::is_updatable(session, catalog, &stored.view));
+    let updatable = yes_no(sql_ddl::view_columns::is_updatable(session, catalog, &stored.view));
     let start = row!["def", database, name, query, check, updatable];
     Some([start, row![definer, security, charset.0, charset.1]].concat())
 }
 
 pub fn statistics(session: &Session, stored: &StoredTable) -> Vec<Row> {
-    let (table, known) = (&*stored.table, statistics::of(session, stored));
+    let (table, known) = (&*stored.table, session.statistics_of(stored));
     let (database, name, mut rows) = (&*table.name.database, &*table.name.name, Vec::new());
     for index in public_indexes(table) {
         for (number, part) in (1_u64..).zip(&index.parts) {
             let column = indexes::column_of(table, part);
-            let expression = column.generated.as_ref().filter(|_| columns::is_hidden(column));
+            let expression = column.generated.as_ref().filter(|_| is_hidden(column));
             let mut row =
                 row!["def", database, name, !index.unique, database, &*index.name, number];
             row.extend(row![
@@ -131,7 +132,7 @@ pub fn key_columns(table: &Table) -> Vec<Row> {
     };
     for index in public_indexes(table).filter(|index| index.unique) {
         let parts = (1..).zip(index.parts.iter().map(|part| indexes::column_of(table, part)));
-        for (number, column) in parts.filter(|(_, column)| !columns::is_hidden(column)) {
+        for (number, column) in parts.filter(|(_, column)| !is_hidden(column)) {
             push(&index.name, column, number, vec![NULL; 4]);
         }
     }
@@ -195,7 +196,7 @@ async fn table_row(session: &Session, object: &Object) -> Result<Row> {
     let partitioned = table.partitioning.as_ref().map(|_| "partitioned".to_owned());
     let options = options.chain(partitioned).collect::<Vec<_>>().join(" ");
     let mut row = row!["def", &*table.name.database, &*table.name.name, "BASE TABLE", "InnoDB"];
-    let known = statistics::of(session, stored);
+    let known = session.statistics_of(stored);
     row.extend(row![10_i64, "Dynamic"]);
     row.extend(statistics::sizes(stored, &known, known.rows));
     row.extend(row![next_id(session, table).await?, time(*created_micros), NULL, NULL]);

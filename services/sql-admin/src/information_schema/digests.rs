@@ -1,12 +1,12 @@
 //! `performance_schema.events_statements_summary_by_digest`.
 
-use crate::access;
-use crate::digests::{Sums, TABLE};
-use crate::listing::{Row, row};
-use crate::schema::system_tables::{PERFORMANCE_SCHEMA, monitoring_table};
-use crate::session::Session;
-use crate::syntax::cursor::Name;
 use kit::resources::memory;
+use sql_engine::access;
+use sql_engine::digests::{Sums, TABLE};
+use sql_engine::listing::{Row, row};
+use sql_engine::schema::system_tables::{PERFORMANCE_SCHEMA, monitoring_table};
+use sql_engine::session::Session;
+use sql_engine::syntax::cursor::Name;
 use sql_query::schema::TableName;
 use sql_types::{Context, DateTime, Error, Level, Result, Value};
 

@@ -1,8 +1,8 @@
 //! The store's list of locks in the terms of SQL: tables, indexes and pairs of conflicting locks.
 
-use crate::catalog::Catalog;
-use crate::session::Session;
 use bytes::Bytes;
+use sql_engine::catalog::Catalog;
+use sql_engine::session::Session;
 use sql_query::schema::{Index, IndexId, Table, TableId};
 use sql_query::{layout, store_error};
 use sql_store::{Lock, LockHolder, LockObject, Mode};

@@ -3,15 +3,15 @@
 //! A thread has the id of its connection, so KILL takes both.
 
 use super::lock_table::{LockTable, Wait, first_key, instance, locks_of};
-use crate::access;
-use crate::catalog::{Catalog, locked_table};
-use crate::listing::{Row, row};
-use crate::process::ProcessRow;
-use crate::schema::system_tables::PERFORMANCE_SCHEMA;
-use crate::session::locks::USER_LOCK_PREFIX;
-use crate::session::{Session, WRITERS_LOCK};
-use crate::text::quote_names;
 use bytes::Bytes;
+use sql_engine::access;
+use sql_engine::catalog::{Catalog, locked_table};
+use sql_engine::listing::{Row, row};
+use sql_engine::process::ProcessRow;
+use sql_engine::schema::system_tables::PERFORMANCE_SCHEMA;
+use sql_engine::session::locks::USER_LOCK_PREFIX;
+use sql_engine::session::{Session, WRITERS_LOCK};
+use sql_engine::text::quote_names;
 use sql_query::schema::TableName;
 use sql_query::{layout, store_error};
 use sql_store::{Isolation, Lock, LockHolder, LockObject, Mode, View};

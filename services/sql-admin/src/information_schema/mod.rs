@@ -15,12 +15,12 @@ pub mod server;
 pub mod statistics;
 pub mod status;
 
-use crate::access::INFORMATION_SCHEMA;
-use crate::catalog::{Catalog, Object, StoredTable};
-use crate::listing::{Row, row};
-use crate::schema::system_tables::{MYSQL, has_topic_tables, names};
-use crate::session::Session;
 use privileges::Level;
+use sql_engine::access::INFORMATION_SCHEMA;
+use sql_engine::catalog::{Catalog, Object, StoredTable};
+use sql_engine::listing::{Row, row};
+use sql_engine::schema::system_tables::{MYSQL, has_topic_tables, names};
+use sql_engine::session::Session;
 use sql_query::schema::Table;
 use sql_types::{Collation, Result, Value};
 
@@ -35,7 +35,7 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         (wanted(&["TABLE_SCHEMA", "CONSTRAINT_SCHEMA"]), wanted(&["TABLE_NAME"]));
     // Tools that copy all tables must not find those of the topics.
     let named = database.or(session.database.as_deref()).unwrap_or_default();
-    let topics = crate::topic_tables::objects(session, &catalog, named, name).await?;
+    let topics = sql_engine::topic_tables::objects(session, &catalog, named, name).await?;
     let objects = || visible(session, &catalog, database, name).chain(&topics);
     let of_tables = |rows: &dyn Fn(&StoredTable) -> Vec<Row>| {
         objects().filter_map(Object::as_table).flat_map(|stored| rows(stored)).collect()

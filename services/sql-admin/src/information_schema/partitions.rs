@@ -1,10 +1,10 @@
 //! The rows of `information_schema.PARTITIONS`.
 
 use super::{definitions, statistics};
-use crate::catalog::Catalog;
-use crate::listing::{Row, row};
-use crate::schema::partition_text::{description, expression, method};
-use crate::session::Session;
+use sql_ddl::table_definition::partition_text::{description, expression, method};
+use sql_engine::catalog::Catalog;
+use sql_engine::listing::{Row, row};
+use sql_engine::session::Session;
 use sql_query::schema::TableName;
 use sql_types::{Context, Value};
 
@@ -16,7 +16,7 @@ pub fn rows(session: &Session, catalog: &Catalog, table: &Row, cx: &Context) -> 
     else {
         return vec![unnamed];
     };
-    let known = statistics::of(session, stored);
+    let known = session.statistics_of(stored);
     let counts = known.partitions.iter();
     let counts =
         std::collections::HashMap::<_, _>::from_iter(counts.map(|(name, rows)| (name, *rows)));

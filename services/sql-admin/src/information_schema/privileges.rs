@@ -1,9 +1,9 @@
-//! The rows that list the users' privileges, which are [rules](crate::access) of the cluster.
+//! The rows that list the users' privileges, which are [rules](sql_engine::access) of the cluster.
 
-use crate::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
-use crate::listing::{Row, row};
-use crate::session::Session;
-use crate::users::{Account, Directory};
+use sql_engine::access::{self, Access, EMPTY_PRIVILEGES, PRIVILEGES, rule_parts};
+use sql_engine::listing::{Row, row};
+use sql_engine::session::Session;
+use sql_engine::users::{Account, Directory};
 use sql_types::Value;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,14 +1,14 @@
 //! ROUTINES, PARAMETERS, TRIGGERS and EVENTS.
 
 use super::definitions::sizes;
-use crate::access::{self, Access};
-use crate::catalog::Catalog;
-use crate::catalog::programs::{Event, Routine, StoredProgram};
-use crate::catalog::stored::{self, LastRun};
-use crate::listing::{Row, row};
-use crate::session::Session;
-use crate::syntax::program::event::Status;
-use crate::syntax::program::{Kind, ParameterMode, event_name, timing_name};
+use sql_engine::access::{self, Access};
+use sql_engine::catalog::Catalog;
+use sql_engine::catalog::programs::{Event, Routine, StoredProgram};
+use sql_engine::catalog::stored::{self, LastRun};
+use sql_engine::listing::{Row, row};
+use sql_engine::session::Session;
+use sql_engine::syntax::program::event::Status;
+use sql_engine::syntax::program::{Kind, ParameterMode, event_name, timing_name};
 use sql_query::store_error;
 use sql_store::{Isolation, View};
 use sql_types::{DateTime, Result, Type, Value};

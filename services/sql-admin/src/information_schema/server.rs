@@ -1,9 +1,9 @@
 //! The rows that describe the server.
 
-use crate::access;
-use crate::listing::{Row, row};
-use crate::process::BINLOG_DUMP;
-use crate::session::Session;
+use sql_engine::access;
+use sql_engine::listing::{Row, row};
+use sql_engine::process::BINLOG_DUMP;
+use sql_engine::session::Session;
 use sql_types::{Charset, Collation, Value};
 
 const NULL: Value = Value::Null;
@@ -15,7 +15,7 @@ pub async fn processes(session: &Session) -> Vec<Row> {
     if session.access.is_deleted() {
         rows.retain(|row| row.id == session.process.id);
     }
-    let row = |it: crate::process::ProcessRow| {
+    let row = |it: sql_engine::process::ProcessRow| {
         let command = match it.text.as_deref() {
             Some(BINLOG_DUMP) => BINLOG_DUMP,
             Some(_) => "Query",
@@ -47,7 +47,7 @@ pub fn engines() -> Vec<Row> {
 
 /// MySQL 8.4's keywords. The same ones are reserved here.
 pub fn keywords() -> Vec<Row> {
-    let words = include_str!("keywords.txt").split_ascii_whitespace();
+    let words = sql_engine::digests::MYSQL_KEYWORDS.split_ascii_whitespace();
     words.map(|word| row![word, sql_query::syntax::is_reserved(word)]).collect()
 }
 

@@ -3,18 +3,12 @@
 //! The numbers are those that the planner has. A size is that of keys and values, before
 //! compression and replication.
 
-use crate::access;
-use crate::catalog::StoredTable;
-use crate::listing::{Row, row};
-use crate::session::Session;
+use sql_engine::access;
+use sql_engine::catalog::StoredTable;
+use sql_engine::listing::{Row, row};
+use sql_engine::session::Session;
 use sql_query::schema::{Index, Statistics};
 use sql_types::{Json, Value};
-
-/// The statistics of a table, which are all zero if nothing is known.
-pub fn of(session: &Session, stored: &StoredTable) -> Statistics {
-    let own = session.transactions.changes.growth_of(&stored.table);
-    session.engine.write_counts.current(stored, own)
-}
 
 /// TABLE_ROWS, AVG_ROW_LENGTH, DATA_LENGTH, MAX_DATA_LENGTH, INDEX_LENGTH and DATA_FREE.
 pub fn sizes(stored: &StoredTable, known: &Statistics, rows: u64) -> Row {

@@ -3,10 +3,10 @@
 //! A counter is listed only if it measures here what it measures in MySQL. The global ones are
 //! those of the session's node.
 
-use crate::builtins::variables;
-use crate::listing::{Row, row};
-use crate::session::Session;
-use crate::variables::definitions::ALL;
+use sql_engine::builtins::variables;
+use sql_engine::listing::{Row, row};
+use sql_engine::session::Session;
+use sql_engine::variables::definitions::ALL;
 use sql_query::VariableScope;
 use sql_types::Context;
 use std::sync::atomic::Ordering::Relaxed;

@@ -4,15 +4,15 @@
 //! MySQL's format for `information_schema.COLUMN_STATISTICS`. Only they are listed there, because
 //! mysqldump writes an ANALYZE statement for each one that it finds.
 
-use crate::access;
-use crate::catalog::StoredTable;
-use crate::catalog::stored::Histogram;
-use crate::listing::{Listing, row};
-use crate::results::{Done, ResultSink};
-use crate::session::Session;
-use crate::syntax::HistogramChange;
-use crate::syntax::cursor::Name;
 use serde_json::json;
+use sql_engine::access;
+use sql_engine::catalog::StoredTable;
+use sql_engine::catalog::stored::Histogram;
+use sql_engine::listing::{Listing, row};
+use sql_engine::results::{Done, ResultSink};
+use sql_engine::session::Session;
+use sql_engine::syntax::HistogramChange;
+use sql_engine::syntax::cursor::Name;
 use sql_query::schema::{Column, ColumnId, Table, TableName};
 use sql_query::statistics::{Effort, Frequencies};
 use sql_types::{Context, DateTime, Function, Kind, Result, Type, Value};

@@ -5,15 +5,15 @@
 mod histograms;
 mod orphans;
 
-use crate::access;
-use crate::catalog::StoredTable;
-use crate::catalog::stored::Histogram;
-use crate::listing::Listing;
-use crate::results::{Done, ResultSink};
-use crate::session::Session;
-use crate::syntax::Maintenance;
-use crate::syntax::cursor::Name;
 use histograms::Wanted;
+use sql_engine::access;
+use sql_engine::catalog::StoredTable;
+use sql_engine::catalog::stored::Histogram;
+use sql_engine::listing::Listing;
+use sql_engine::results::{Done, ResultSink};
+use sql_engine::session::Session;
+use sql_engine::syntax::Maintenance;
+use sql_engine::syntax::cursor::Name;
 use sql_query::schema::{Statistics, TableName};
 use sql_query::statistics::Effort;
 use sql_query::{Environment, TableWriter, store_error};
@@ -86,7 +86,7 @@ pub async fn run(
         }
     }
     if *maintenance == Maintenance::Optimize {
-        crate::purge::request(&session.engine.context).await;
+        sql_engine::purge::request(&session.engine.context).await;
     }
     listing.send(session, sink).await
 }

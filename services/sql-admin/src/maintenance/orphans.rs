@@ -3,9 +3,9 @@
 //! An orphan tells which value its parent table lacks. So a key is checked only for a user who may
 //! read that table, and the others do not even learn whether it exists.
 
-use crate::access;
-use crate::session::Session;
-use crate::text::{quote_name, quote_names};
+use sql_engine::access;
+use sql_engine::session::Session;
+use sql_engine::text::{quote_name, quote_names};
 use sql_query::schema::{ForeignKey, Table};
 use sql_query::{Environment, Orphans, find_orphans};
 use sql_store::Transaction;

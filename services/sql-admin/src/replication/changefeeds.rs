@@ -1,15 +1,15 @@
 //! CREATE CHANGEFEED, DROP CHANGEFEED and SHOW CHANGEFEEDS.
 
-use crate::access;
-use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
-use crate::engine::Engine;
-use crate::listing::{Listing, row};
-use crate::session::Session;
-use crate::syntax::replication::ChangefeedCommand;
-use crate::text::quote_name;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use replication::changefeed::{Changefeed, ReadTables, Snapshot};
+use sql_ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use sql_engine::access;
+use sql_engine::engine::Engine;
+use sql_engine::listing::{Listing, row};
+use sql_engine::session::Session;
+use sql_engine::syntax::replication::ChangefeedCommand;
+use sql_engine::text::quote_name;
 use sql_query::{Environment, TableWriter, store_error};
 use sql_store::{Isolation, Mode, Wait};
 use sql_types::{Context, Error, Result};
@@ -27,7 +27,7 @@ impl ReadTables for TableReader {
     }
 }
 
-pub async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result<()> {
+pub(crate) async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result<()> {
     let feeds = Arc::clone(&session.engine.replication.changefeeds);
     match change {
         ChangefeedCommand::Create { topic, tables, start } => {
@@ -94,7 +94,7 @@ async fn read(session: &mut Session, snapshot: &mut Snapshot<'_>) -> Result<()> 
     Ok(())
 }
 
-pub async fn listing(session: &Session) -> Result<Listing> {
+pub(crate) async fn listing(session: &Session) -> Result<Listing> {
     let feeds = session.engine.replication.changefeeds.list().await?;
     let end = session.engine.store.newest().await.map_err(store_error)?.feed_sequence + 1;
     let row = |feed: Changefeed| {

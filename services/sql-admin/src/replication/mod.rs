@@ -1,22 +1,23 @@
 //! Runs the statements of replication.
 
 pub mod changefeeds;
-pub mod promotion;
+pub(crate) mod promotion;
 mod replica_status;
+pub mod transfer;
 
-use crate::listing::{Listing, row};
-use crate::results::{Done, ResultSink};
-use crate::session::Session;
-use crate::session::replication::protection;
-use crate::statements::set;
-use crate::syntax::definition::Definition;
-use crate::syntax::replication::{Command, Rule};
-use crate::text::quote_name;
-use crate::{access, ddl};
 use kit::ClusterVersion;
 use promotion::Promotion;
 use replication::replica::{Replica, Source};
 use replication::source::{self, EventListing, Position};
+use sql_engine::access;
+use sql_engine::listing::{Listing, row};
+use sql_engine::results::{Done, ResultSink};
+use sql_engine::session::Session;
+use sql_engine::session::replication::protection;
+use sql_engine::statements::set;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::replication::{Command, Rule};
+use sql_engine::text::quote_name;
 use sql_query::schema::{Authors, TableName};
 use sql_query::{Outcome, store_error};
 use sql_store::Isolation;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 /// The most that the answer to SHOW BINLOG EVENTS may take.
 const LISTED_BYTES_MAX: usize = 16 << 20;
 
-pub async fn run(
+pub(crate) async fn run(
     session: &mut Session,
     cx: &Context,
     command: &Command,
@@ -184,7 +185,7 @@ async fn give_up_copies(session: &mut Session, cx: &Context) -> Result<()> {
         let text = format!("DROP DATABASE IF EXISTS {}", quote_name(&name));
         let (cx, removal) =
             (&mut own.new_context(), Definition::DropDatabase { name, if_exists: true });
-        Box::pin(ddl::execute(&mut own, cx, &removal, text.as_bytes())).await?;
+        sql_ddl::execute(&mut own, cx, &removal, text.as_bytes()).await?;
     }
     Ok(())
 }
@@ -277,7 +278,7 @@ async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {
 }
 
 /// Returns the file and the position among the options.
-pub fn set_options(
+pub(crate) fn set_options(
     source: &mut Source,
     options: &[(String, Value)],
     cx: &Context,
@@ -327,6 +328,7 @@ pub fn set_options(
     Ok((file, offset))
 }
 
+/// Stores the global `read_only`.
 pub async fn set_read_only(session: &mut Session, is_on: bool) -> Result<()> {
     let values = ["read_only", "super_read_only"].map(|name| (name, Value::from(is_on)));
     set::store_globals(session, values.into()).await

@@ -1,11 +1,11 @@
 //! PROMOTE REPLICA, and SHOW FORMER SOURCE.
 
 use super::{replica_status, set_read_only};
-use crate::listing::{Listing, row};
-use crate::session::Session;
-use crate::session::replication::source_link::SWITCH;
 use replication::GtidSet;
 use replication::replica::{Exclusion, FormerSource, FormerState, Handover, Status};
+use sql_engine::listing::{Listing, row};
+use sql_engine::session::Session;
+use sql_engine::session::replication::source_link::SWITCH;
 use sql_types::Result;
 use std::sync::Arc;
 

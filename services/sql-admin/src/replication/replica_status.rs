@@ -1,11 +1,11 @@
 //! SHOW REPLICA STATUS, with the columns of MySQL 8.4 in their order, and then two of our own.
 
-use crate::catalog::Catalog;
-use crate::listing::Listing;
-use crate::settings::IMPORTING;
-use crate::syntax::program::Kind;
 use replication::GtidSet;
 use replication::replica::{MissingProgram, PendingCopy, Role, Status};
+use sql_engine::catalog::Catalog;
+use sql_engine::listing::Listing;
+use sql_engine::settings::IMPORTING;
+use sql_engine::syntax::program::Kind;
 use sql_query::schema::TableName;
 use sql_types::{DateTime, Value};
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Gives restored views and programs the [authors](crate::access) that they were saved with.
+//! Gives restored views and programs the [authors](sql_engine::access) that they were saved with.
 //!
 //! Without them, a program would pass for the work of the administrator who restores it, and its
 //! definer would lend it every right.
@@ -20,7 +20,7 @@ pub fn statements(name: &str, saved: &str) -> (String, &'static str) {
         ));
     }
     // The session may have any `sql_mode`, which decides what a backslash means.
-    let digits = Vec::from_iter(saved.bytes().map(|byte| format!("{byte:02x}"))).concat();
+    let digits = hex::encode(saved.as_bytes());
     let set = format!("SET underpin_authors = CONVERT(X'{digits}' USING utf8mb4); ");
     (set, "SET underpin_authors = ''; ")
 }

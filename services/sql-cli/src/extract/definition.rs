@@ -1,14 +1,13 @@
 //! A saved table's definition and values, as the statements that create a copy.
 
 use super::document;
-use crate::http::is_binary;
-use crate::restore::replication::documents;
-use crate::text::quote_name;
 use kit::cli::report::{Exit, Failed};
 use mysql::Value;
+use sql_engine::http::is_binary;
+use sql_engine::restore::replication::documents;
+use sql_engine::text::quote_name;
 use sql_query::syntax::{byte_range, tokens};
 use sql_types::SqlMode;
-use std::fmt::Write;
 
 /// The answer to SHOW CREATE TABLE, which has a line for each column, index and constraint.
 pub struct Definition {
@@ -167,11 +166,7 @@ impl Column {
             _ if bytes.iter().all(is_plain) => format!("'{}'", text()),
             other => {
                 let start = if is_binary(other) { "X'" } else { "_utf8mb4 X'" };
-                let digits = |mut all: String, byte| {
-                    write!(all, "{byte:02X}").expect("a string takes any text");
-                    all
-                };
-                bytes.iter().fold(start.to_owned(), digits) + "'"
+                format!("{start}{}'", hex::encode_upper(bytes))
             }
         }
     }

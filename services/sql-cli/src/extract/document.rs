@@ -1,8 +1,8 @@
 //! A JSON document as SQL that keeps the types of its values. Its text alone does not tell a date
 //! from a string, or a decimal from a double, and SQL may read a double in it inexactly.
 
-use crate::text::{hex, quote_string};
 use kit::cli::report::say;
+use sql_engine::text::{hex, quote_string};
 use sql_types::Json;
 use std::sync::Once;
 

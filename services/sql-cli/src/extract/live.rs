@@ -1,8 +1,8 @@
 //! A session in the cluster that gets the restored tables.
 
 use super::SETTINGS;
-use crate::cli::import::STATEMENT_TIMEOUT;
-use crate::cli::{cell, failure, items};
+use crate::import::STATEMENT_TIMEOUT;
+use crate::{cell, failure, items};
 use axum::http::{Request, header};
 use kit::cli::report::Failed;
 use kit::cli::{Response, Session, escape};

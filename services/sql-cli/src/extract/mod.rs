@@ -15,13 +15,13 @@ mod staging;
 mod swap;
 mod unfinished;
 
-use crate::restore::replication::is_interim_name;
-use crate::text::{quote_name, quote_string};
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::{Kind, Method, Request, TemporaryNode};
 use live::Live;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
+use sql_engine::restore::replication::is_interim_name;
+use sql_engine::text::{quote_name, quote_string};
 use sql_types::SqlMode;
 use staging::{STAGED, Table};
 use std::time::Duration;
@@ -34,6 +34,7 @@ const SETTINGS: &str = "SET NAMES utf8mb4; SET time_zone = '+00:00', foreign_key
     group_concat_max_len = 4294967295";
 const RESTORING: &str = "SET underpin_restoring = ON";
 
+/// What `restore --only` does with SQL's databases and tables.
 pub const KIND: Kind = Kind {
     name: "sql",
     forms: "DATABASE[.TABLE]",
@@ -96,7 +97,7 @@ fn begin(request: Request) -> Result<Method, Failed> {
 }
 
 fn connect(node: &TemporaryNode) -> mysql::Result<Conn> {
-    let address = node.address(crate::settings::MYSQL.name);
+    let address = node.address(sql_engine::settings::MYSQL.name);
     let options = OptsBuilder::new().ip_or_hostname(Some(address.ip().to_string()));
     let options = options.tcp_port(address.port()).prefer_socket(false);
     let options = options.user(Some("default")).pass(Some(&node.password));

@@ -3,9 +3,9 @@
 //! Such a text is stored as it was written, and `shop.orders` may be a table of the database `shop`,
 //! or a column of a table `shop`. The parser tells which: only a column can give way to a sum.
 
-use crate::syntax::definition::Definition;
-use crate::syntax::{Statement, parse};
-use crate::text::quote_name;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::{Statement, parse};
+use sql_engine::text::quote_name;
 use sql_query::syntax::{Token, TokenWithSpan, Word, byte_range, tokens};
 use sql_types::SqlMode;
 use std::ops::Range;

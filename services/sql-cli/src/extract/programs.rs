@@ -3,10 +3,10 @@
 use super::moved::{mentions, moved};
 use super::publish::interim_name;
 use super::{Extraction, authors, definition, unreadable};
-use crate::cli::{cell, items};
-use crate::text::{quote_name, quote_string};
+use crate::{cell, items};
 use kit::cli::report::{Exit, Failed, say};
 use mysql::prelude::Queryable;
+use sql_engine::text::{quote_name, quote_string};
 use sql_types::SqlMode;
 
 /// The statements that create a saved trigger, without its name and that of its table.

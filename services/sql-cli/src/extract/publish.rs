@@ -14,9 +14,9 @@ use super::Extraction;
 use super::definition::{Constraint, Definition};
 use super::programs::{self, Trigger};
 use super::staging::{STAGED, Table, digest};
-use crate::cli::{cell, items};
-use crate::text::{quote_name, quote_string};
+use crate::{cell, items};
 use kit::cli::report::{Exit, Failed, say};
+use sql_engine::text::{quote_name, quote_string};
 use std::collections::{BTreeMap, BTreeSet};
 
 const REFUSAL: &str = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \
@@ -33,7 +33,10 @@ struct Deferred<'a> {
 
 /// A quoted name that no other restore has used.
 pub(super) fn interim_name(purpose: &str) -> String {
-    quote_name(&format!("{STAGED}{}", digest(&format!("{purpose} {}", crate::util::now_micros()))))
+    quote_name(&format!(
+        "{STAGED}{}",
+        digest(&format!("{purpose} {}", sql_engine::util::now_micros()))
+    ))
 }
 
 impl Extraction {

@@ -3,16 +3,16 @@
 pub(super) use replication::replica::replay::UNKNOWN_AUTHOR;
 
 use super::{connect, unreadable};
-use crate::catalog::stored;
-use crate::ddl::replica_safety::repeat::ROWS_FOLLOW;
-use crate::redaction::without_passwords;
-use crate::text::hex;
 use bytes::Bytes;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::TemporaryNode;
 use kit::handle::db::Bucket;
 use mysql::prelude::Queryable;
 use replication::replica::replay::{Replay, summarize};
+use sql_ddl::replica_safety::repeat::ROWS_FOLLOW;
+use sql_engine::catalog::stored;
+use sql_engine::redaction::without_passwords;
+use sql_engine::text::hex;
 use sql_store::{FeedEntry, Snapshot};
 use std::ops::Range;
 use std::time::{Duration, Instant};

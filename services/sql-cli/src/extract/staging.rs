@@ -8,11 +8,11 @@
 
 use super::definition::{Column, Definition};
 use super::{Extraction, Name, REPORT_AFTER, unreadable};
-use crate::cli::{cell, items};
-pub use crate::restore::STAGED;
-use crate::text::{hex, quote_string};
+use crate::{cell, items};
 use kit::cli::report::{Exit, Failed, say};
 use mysql::prelude::Queryable;
+pub use sql_engine::restore::STAGED;
+use sql_engine::text::{hex, quote_string};
 use std::time::Instant;
 
 /// An INSERT takes no more rows once it has this size.
@@ -33,7 +33,7 @@ impl Table {
     /// `text` is the answer to SHOW CREATE TABLE.
     pub fn new(saved: String, name: String, text: &str) -> Table {
         let stem = format!("{STAGED}{}_{}", digest(&name), digest(text));
-        let run = digest(&format!("{} {}", std::process::id(), crate::util::now_micros()));
+        let run = digest(&format!("{} {}", std::process::id(), sql_engine::util::now_micros()));
         let staged = format!("{stem}_{}", &run[..8]);
         Table { saved, name, staged, stem, definition: Definition::parse(text) }
     }

@@ -14,9 +14,9 @@
 
 use super::Extraction;
 use super::staging::{STAGED, Table, digest};
-use crate::cli::{cell, items};
-use crate::text::{quote_name, quote_string};
+use crate::{cell, items};
 use kit::cli::report::{Failed, say};
+use sql_engine::text::{quote_name, quote_string};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A table's name between its replacement and its removal.

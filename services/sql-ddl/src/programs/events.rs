@@ -1,12 +1,13 @@
 //! CREATE EVENT, ALTER EVENT and DROP EVENT.
 
-use crate::catalog::Edit;
-use crate::catalog::programs::{self, Detail, Event, Interval, Schedule, StoredProgram};
-use crate::catalog::stored::{Key, Record};
-use crate::ddl::operation::Operation;
-use crate::syntax::program::event::{EventClauses, ScheduleSpec, Status};
-use crate::syntax::program::{Kind, ProgramChange};
-use crate::{access, query, schema};
+use crate::operation::Operation;
+use sql_engine::catalog::Edit;
+use sql_engine::catalog::programs::{self, Detail, Event, Interval, Schedule, StoredProgram};
+use sql_engine::catalog::stored::{Key, Record};
+use sql_engine::schema;
+use sql_engine::syntax::program::event::{EventClauses, ScheduleSpec, Status};
+use sql_engine::syntax::program::{Kind, ProgramChange};
+use sql_engine::{access, query};
 use sql_query::schema::TableName;
 use sql_types::{Error, Level, Result, Value};
 
@@ -140,7 +141,7 @@ pub async fn complete(op: &mut Operation<'_>, ended: &StoredProgram) -> Result<(
         return edit.commit().await;
     }
     super::remove(&mut edit, ended)?;
-    let name = crate::text::quote_names([&*ended.name.database, &*ended.name.name], ".");
+    let name = sql_engine::text::quote_names([&*ended.name.database, &*ended.name.name], ".");
     op.publish_text(edit, format!("DROP EVENT IF EXISTS {name}").as_bytes()).await
 }
 

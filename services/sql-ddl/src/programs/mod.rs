@@ -5,16 +5,17 @@ mod routines;
 pub mod triggers;
 
 use super::operation::Operation;
-use crate::access::Definer;
-use crate::catalog::Edit;
-use crate::catalog::programs::{Detail, StoredProgram};
-use crate::catalog::stored::Key;
-use crate::syntax::Statement;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::program::code::{Code, Op};
-use crate::syntax::program::{self, Action, Kind, ProgramChange};
-use crate::syntax::set::Assignment;
-use crate::{access, schema, variables};
+use sql_engine::access::Definer;
+use sql_engine::catalog::Edit;
+use sql_engine::catalog::programs::{Detail, StoredProgram};
+use sql_engine::catalog::stored::Key;
+use sql_engine::schema;
+use sql_engine::syntax::Statement;
+use sql_engine::syntax::cursor::Cursor;
+use sql_engine::syntax::program::code::{Code, Op};
+use sql_engine::syntax::program::{self, Action, Kind, ProgramChange};
+use sql_engine::syntax::set::Assignment;
+use sql_engine::{access, variables};
 use sql_query::schema::TableName;
 use sql_query::syntax::tokenize;
 use sql_types::{Collation, Error, Level, Result};
@@ -46,7 +47,7 @@ pub fn drop_all(edit: &mut Edit, database: &str) -> Result<()> {
 
 fn remove(edit: &mut Edit, program: &StoredProgram) -> Result<()> {
     if let Some(event) = program.event() {
-        let key = crate::catalog::stored::last_run_key(event.id);
+        let key = sql_engine::catalog::stored::last_run_key(event.id);
         edit.transaction().delete(key).map_err(sql_query::store_error)?;
     }
     edit.remove(Key::Program(program.key()))

@@ -1,14 +1,14 @@
 //! CREATE, ALTER and DROP of procedures and functions.
 
-use crate::access::{self, Definer};
-use crate::catalog::Edit;
-use crate::catalog::programs::{self, Detail, Routine, StoredProgram};
-use crate::catalog::stored::Record;
-use crate::ddl::operation::Operation;
-use crate::schema::programs::declared_type;
-use crate::session::Session;
-use crate::syntax::program::code::Op;
-use crate::syntax::program::{Characteristics, Kind, ProgramChange, RoutineSpec};
+use crate::operation::Operation;
+use sql_engine::access::{self, Definer};
+use sql_engine::catalog::Edit;
+use sql_engine::catalog::programs::{self, Detail, Routine, StoredProgram};
+use sql_engine::catalog::stored::Record;
+use sql_engine::schema::programs::declared_type;
+use sql_engine::session::Session;
+use sql_engine::syntax::program::code::Op;
+use sql_engine::syntax::program::{Characteristics, Kind, ProgramChange, RoutineSpec};
 use sql_query::schema::TableName;
 use sql_types::{Error, Function, Level, Result};
 use std::sync::Arc;

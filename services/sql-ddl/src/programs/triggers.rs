@@ -3,13 +3,13 @@
 //! Both take the table's metadata lock. So they wait for the transactions that have written it, and
 //! every later write on any node is planned with the new catalog.
 
-use crate::access;
-use crate::catalog::programs::{self, Detail, StoredProgram, Trigger};
-use crate::catalog::stored::Record;
-use crate::catalog::{Catalog, Edit};
-use crate::ddl::operation::Operation;
-use crate::syntax::program::code::Source;
-use crate::syntax::program::{Kind, ProgramChange, TriggerSpec};
+use crate::operation::Operation;
+use sql_engine::access;
+use sql_engine::catalog::programs::{self, Detail, StoredProgram, Trigger};
+use sql_engine::catalog::stored::Record;
+use sql_engine::catalog::{Catalog, Edit};
+use sql_engine::syntax::program::code::Source;
+use sql_engine::syntax::program::{Kind, ProgramChange, TriggerSpec};
 use sql_query::schema::{Table, TableName, same_name};
 use sql_types::{Error, Result};
 

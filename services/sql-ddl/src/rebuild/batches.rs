@@ -1,16 +1,16 @@
 //! The batches in which a rebuild goes through its table and through its change log.
 
 use super::find;
-use crate::binlog::generated;
-use crate::catalog::stored::{self, Rebuild, RowWork, progress_key};
-use crate::ddl::alter;
-use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
-use crate::ddl::copy::{Converter, as_alter_error};
-use crate::ddl::operation::Operation;
-use crate::ddl::retry::{RETRY_PAUSE, is_transient};
-use crate::ddl::switch::Findings;
+use crate::alter;
+use crate::batch_size::{BATCH_ROWS_FIRST, next_written_batch};
+use crate::copy::{Converter, as_alter_error};
+use crate::operation::Operation;
+use crate::retry::{RETRY_PAUSE, is_transient};
+use crate::switch::Findings;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sql_engine::binlog::generated;
+use sql_engine::catalog::stored::{self, Rebuild, RowWork, progress_key};
 use sql_query::partition::Partitioner;
 use sql_query::schema::Table;
 use sql_query::{StoredRow, TableWriter, layout, store_error};

@@ -3,13 +3,13 @@
 //! Rows that come under a new name or get other values are recorded in the statement's own
 //! transaction, as insertions that replicas skip. If they are too many, the changefeed takes a snapshot.
 
-use crate::binlog;
-use crate::catalog::StoredTable;
-use crate::ddl::copy::Batches;
-use crate::ddl::operation::Operation;
-use crate::schema::columns::is_hidden;
-use crate::schema::expression;
+use crate::copy::Batches;
+use crate::operation::Operation;
 use replication::source::{Notice, Recorder};
+use sql_engine::binlog;
+use sql_engine::catalog::StoredTable;
+use sql_engine::schema::expression;
+use sql_engine::schema::is_hidden;
 use sql_query::schema::{Column, Table, TableName, same_name};
 use sql_types::{Kind, Result, Type, Value};
 use std::collections::BTreeSet;

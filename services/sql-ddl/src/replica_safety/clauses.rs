@@ -1,8 +1,8 @@
 //! Refuses the combinations of clauses in ALTER TABLE at which a MySQL replica would stop.
 
-use crate::ddl::operation::Operation;
-use crate::syntax::change::Change;
-use crate::syntax::cursor::Name;
+use crate::operation::Operation;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::cursor::Name;
 use sql_types::{Error, Result};
 use std::collections::{HashMap, HashSet};
 

@@ -3,8 +3,8 @@
 //! A MySQL replica refuses to add one. So the binlog has the statement without such defaults, then
 //! an update of each row to its values, which [`repeat`](super::repeat) logs, and then the defaults.
 
-use crate::syntax::varying::{is_word, varying_part};
-use crate::text::{quote_name, quote_names};
+use sql_engine::syntax::varying::{is_word, varying_part};
+use sql_engine::text::{quote_name, quote_names};
 use sql_query::schema::{Column, ColumnDefault, ColumnId, Table};
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Result, SqlMode};

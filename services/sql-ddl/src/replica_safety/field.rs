@@ -3,8 +3,8 @@
 //! There, FIELD compares as `=` does, because stored values were computed by that rule. A table that
 //! has such a call already remains alterable, and can be restored.
 
-use crate::ddl::operation::Operation;
-use crate::restore::STAGED;
+use crate::operation::Operation;
+use sql_engine::restore::STAGED;
 use sql_query::schema::Table;
 use sql_query::{BoundCall, expression_calls};
 use sql_types::{Context, Error, Result};
@@ -33,5 +33,5 @@ fn uncertain<'a>(table: &'a Table, cx: &Context) -> Vec<&'a str> {
             && expression_calls(text, &Arc::new(table.clone()), cx)
                 .is_ok_and(|calls| calls.iter().any(BoundCall::is_uncertain_field))
     };
-    crate::schema::expression::of_table(table).filter(is_uncertain).collect()
+    sql_engine::schema::expression::of_table(table).filter(is_uncertain).collect()
 }

@@ -4,9 +4,9 @@
 //! values of an hour that the clocks repeat. So a statement that does not depend on its time zone
 //! runs in UTC, and is logged that way. Any other is followed by [its rows](super::repeat).
 
-use crate::ddl::alter::{copies, is_kept, mysql_may_copy};
-use crate::syntax::change::Change;
-use crate::syntax::column::DefaultSpec;
+use crate::alter::{copies, is_kept, mysql_may_copy};
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::column::DefaultSpec;
 use sql_query::schema::{Column, ColumnDefault, Index, Table};
 use sql_query::{has_offset, may_use_zone};
 use sql_types::Kind;
@@ -25,7 +25,7 @@ pub fn at_risk<'a>(zone: &str, old: &'a Table, new: &'a Table) -> Vec<(&'a Colum
 }
 
 /// Whether MySQL may convert the rows.
-pub fn may_convert(old: &Table, new: &Table, changes: &[Change]) -> bool {
+pub(crate) fn may_convert(old: &Table, new: &Table, changes: &[Change]) -> bool {
     mysql_may_copy(old, new, changes) || copies(old, new, changes)
 }
 

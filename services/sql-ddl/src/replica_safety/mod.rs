@@ -4,27 +4,27 @@
 //! Where a replica could compute other rows, [`repeat`] logs them after the statement. The checks for
 //! single rows are in `crate::binlog`, and those of this cluster as a replica in `crate::replication`.
 
-pub mod changefeeds;
+pub(crate) mod changefeeds;
 mod clauses;
-pub mod defaults;
+pub(crate) mod defaults;
 mod field;
 pub mod instants;
 mod offsets;
-pub mod portable;
+pub(crate) mod portable;
 pub mod repeat;
-pub mod replayable;
+pub(crate) mod replayable;
 
 use super::operation::Operation;
 use super::switch::Findings;
 use super::{alter, conversion, dates, numbering};
-use crate::binlog::{followers, generated};
-use crate::catalog::StoredTable;
-use crate::syntax::change::Change;
-use crate::syntax::definition::Definition;
+use sql_engine::binlog::{followers, generated};
+use sql_engine::catalog::StoredTable;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::definition::Definition;
 use sql_query::schema::{Column, Table};
 use sql_types::{Error, Result, SqlMode, TimeZone};
 
-pub fn check_statement(op: &Operation, definition: &Definition) -> Result<()> {
+pub(crate) fn check_statement(op: &Operation, definition: &Definition) -> Result<()> {
     replayable::check(op, definition)?;
     offsets::check(op, definition)?;
     let Definition::AlterTable(name, changes) = definition else { return Ok(()) };
@@ -32,12 +32,17 @@ pub fn check_statement(op: &Operation, definition: &Definition) -> Result<()> {
 }
 
 /// Checks a CREATE TABLE, whose `old` has no columns, or an ALTER TABLE.
-pub fn check_table(op: &Operation, old: &Table, new: &Table, changes: &[Change]) -> Result<()> {
+pub(crate) fn check_table(
+    op: &Operation,
+    old: &Table,
+    new: &Table,
+    changes: &[Change],
+) -> Result<()> {
     field::check(op, old, new).and_then(|()| portable::check(op, old, new, changes))
 }
 
 /// Checks an ALTER TABLE before it touches rows, and notes in `new` what must be logged after it.
-pub async fn prepare(
+pub(crate) async fn prepare(
     op: &mut Operation<'_>,
     old: &Table,
     new: &mut StoredTable,
@@ -76,7 +81,7 @@ pub async fn prepare(
 }
 
 /// Tells changefeeds what an ALTER TABLE has done to the rows, and returns the mode to log it with.
-pub async fn finish(
+pub(crate) async fn finish(
     op: &mut Operation<'_>,
     old: &StoredTable,
     new: &mut StoredTable,

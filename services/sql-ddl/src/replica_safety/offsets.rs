@@ -3,9 +3,9 @@
 //! MySQL converts it to the session's time zone once, and stores the result. A table or a view here
 //! stores the text, and reads it in UTC.
 
-use crate::ddl::operation::Operation;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::definition::Definition;
+use crate::operation::Operation;
+use sql_engine::syntax::cursor::Cursor;
+use sql_engine::syntax::definition::Definition;
 use sql_query::syntax::tokenize;
 use sql_types::{Error, Result};
 

@@ -5,16 +5,16 @@
 //! while a MySQL server [follows](followers).
 
 use super::defaults;
-use crate::binlog::{expressions, followers, known};
-use crate::ddl::alter::{copies, has_rows};
-use crate::ddl::operation::Operation;
-use crate::ddl::{conversion, numbering};
-use crate::restore::STAGED;
-use crate::schema::expression;
-use crate::session::binlog::Zones;
-use crate::syntax::change::Change;
-use crate::syntax::column::{DefaultSpec, conflicting_charsets};
-use crate::syntax::cursor::Cursor;
+use crate::alter::{copies, has_rows};
+use crate::operation::Operation;
+use crate::{conversion, numbering};
+use sql_engine::binlog::{expressions, followers, known};
+use sql_engine::restore::STAGED;
+use sql_engine::schema::expression;
+use sql_engine::session::binlog::Zones;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::column::{DefaultSpec, conflicting_charsets};
+use sql_engine::syntax::cursor::Cursor;
 use sql_query::expression_calls;
 use sql_query::schema::{Column, ColumnDefault, ForeignKey, ReferentialAction, Table};
 use sql_query::syntax::{Token, tokenize};

@@ -9,19 +9,19 @@
 //!
 //! That changes if the updates bring the values of a [new default](super::defaults). A replica can
 //! apply each only once, and no other change of the row before it. So the table's writers
-//! [wait](crate::session::binlog::await_defaults), and each batch stores how far the work has come.
+//! [wait](sql_engine::session::binlog::await_defaults), and each batch stores how far the work has come.
 
 use super::defaults;
-use crate::binlog;
-use crate::catalog::stored::progress_key;
-use crate::catalog::{Catalog, Edit, StoredTable, metadata_lock};
-use crate::ddl::batch_size::{BATCH_ROWS_FIRST, next_batch};
-use crate::ddl::retry::{OWNER_WAIT, RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
-use crate::engine::Engine;
-use crate::session::Session;
-use crate::session::binlog::lacks_defaults;
+use crate::batch_size::{BATCH_ROWS_FIRST, next_batch};
+use crate::retry::{OWNER_WAIT, RETRY_PAUSE, finish_watched, is_transient, lock_as_owner};
 use bytes::Bytes;
 use handle::locked;
+use sql_engine::binlog;
+use sql_engine::catalog::stored::progress_key;
+use sql_engine::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use sql_engine::engine::Engine;
+use sql_engine::session::Session;
+use sql_engine::session::binlog::lacks_defaults;
 use sql_query::schema::Table;
 use sql_query::{Environment, StoredRow, TableWriter, store_error};
 use sql_store::{Isolation, Mode, View, Wait};
@@ -34,12 +34,12 @@ pub const ROWS_FOLLOW: &[u8] = b"\n/* the numbered rows follow */";
 const ATTEMPTS: u32 = 60;
 
 /// The name of the lock that is held while the rows of a table are logged.
-pub fn owner_lock(table: &Table) -> Vec<u8> {
+pub(crate) fn owner_lock(table: &Table) -> Vec<u8> {
     format!("repeat\0{}", table.id.0).into_bytes()
 }
 
 /// Logs the rows of a marked table, and takes the mark off. The caller holds the owner's lock.
-pub async fn run(session: &mut Session, table: &Table) -> Result<()> {
+pub(crate) async fn run(session: &mut Session, table: &Table) -> Result<()> {
     session.tables.overlay = None;
     session.refresh().await?;
     let (mut after, mut size, mut attempt) = (None, BATCH_ROWS_FIRST, 1);
@@ -81,7 +81,7 @@ async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
 }
 
 /// Has the rows of the marked tables in a catalog logged if their statements fail to.
-pub fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
+pub(crate) fn watch(engine: &Arc<Engine>, catalog: &Catalog) {
     for stored in catalog.tables().filter(|stored| stored.repeats_rows) {
         let lock = owner_lock(&stored.table);
         if !locked(&engine.watched).insert(lock.clone()) {

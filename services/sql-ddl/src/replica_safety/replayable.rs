@@ -3,18 +3,18 @@
 //! With `sql_log_bin = 0` and from a restore they are accepted, so that what an earlier version
 //! stored can be loaded.
 
-use crate::catalog::Catalog;
-use crate::ddl::operation::Operation;
-use crate::schema::partitions::clause;
-use crate::syntax::Statement;
-use crate::syntax::change::Change;
-use crate::syntax::column::{DefaultSpec, TypeSpec};
-use crate::syntax::cursor::Cursor;
-use crate::syntax::definition::Definition;
-use crate::syntax::program::code::{Code, Op, Source};
-use crate::syntax::program::{self, Action, ProgramChange, Purpose};
-use crate::syntax::table::partition::{NewPartitions, PartitionChange, SourceSpec};
-use crate::syntax::varying::{is_user_variable, is_word};
+use crate::operation::Operation;
+use crate::table_definition::partitions::clause;
+use sql_engine::catalog::Catalog;
+use sql_engine::syntax::Statement;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::column::{DefaultSpec, TypeSpec};
+use sql_engine::syntax::cursor::Cursor;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::program::code::{Code, Op, Source};
+use sql_engine::syntax::program::{self, Action, ProgramChange, Purpose};
+use sql_engine::syntax::table::partition::{NewPartitions, PartitionChange, SourceSpec};
+use sql_engine::syntax::varying::{is_user_variable, is_word};
 use sql_query::partition::{check_bound, check_function};
 use sql_query::schema::{TableName, same_name};
 use sql_query::syntax::{Token, TokenWithSpan, tokenize};

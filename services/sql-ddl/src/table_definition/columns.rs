@@ -1,41 +1,19 @@
 //! Applies the clauses that add, change and drop columns, and checks the result.
 
 use super::draft::{Draft, cannot_drop, check_name};
-use super::{expression, spatial};
-use crate::syntax::change::{Change, ColumnPosition};
-use crate::syntax::column::{ColumnSpec, DefaultSpec};
-use crate::text::quote_name;
+use super::spatial;
+use sql_engine::schema::expression;
+use sql_engine::schema::plain_column;
+use sql_engine::syntax::change::{Change, ColumnPosition};
+use sql_engine::syntax::column::{ColumnSpec, DefaultSpec};
+use sql_engine::text::quote_name;
 use sql_query::describe_expression;
-use sql_query::schema::{
-    AutoIncrement, Column, ColumnDefault, ColumnId, Generated, Table, same_name,
-};
+use sql_query::schema::{AutoIncrement, Column, ColumnDefault, Generated, Table, same_name};
 use sql_types::{Charset, Collation, Context, Declaration, Error, Kind, Result, Type, Value};
 
 /// InnoDB's limits, which programs may rely on when their data goes back to MySQL.
 const COLUMNS_MAX: usize = 1017;
 const ROW_BYTES_MAX: u64 = 65_535;
-
-/// A column without any options, which gets the table's next id.
-pub fn plain(table: &mut Table, name: String, ty: Type) -> Column {
-    table.next_column_id += 1;
-    Column {
-        id: ColumnId(table.next_column_id - 1),
-        name,
-        ty,
-        default: None,
-        absent_value: Value::Null,
-        on_update_now: false,
-        auto_increment: None,
-        generated: None,
-        invisible: false,
-        comment: String::new(),
-    }
-}
-
-/// Whether a column exists only for an index on an expression.
-pub fn is_hidden(column: &Column) -> bool {
-    column.name.starts_with("!hidden!")
-}
 
 /// Drops, changes and adds columns.
 pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
@@ -186,7 +164,7 @@ fn define(
     if !counts {
         return Err(Error::new(1063, format!("Incorrect column specifier for column '{name}'")));
     }
-    let base = old.unwrap_or_else(|| plain(&mut draft.table, String::new(), Type::null()));
+    let base = old.unwrap_or_else(|| plain_column(&mut draft.table, String::new(), Type::null()));
     draft.explicit_collations.retain(|id| *id != base.id);
     if ty.is_text() && (spec.ty.binary || spec.ty.text.resolve()?.is_some()) {
         draft.explicit_collations.push(base.id);

@@ -1,8 +1,11 @@
 //! Applies the clauses that add and drop foreign keys and checks.
 
 use super::draft::{Draft, cannot_drop};
-use super::{expression, indexes};
-use crate::syntax::change::{Change, ForeignKeySpec, IndexKind, IndexSpec, PartSource, PartSpec};
+use super::indexes;
+use sql_engine::schema::expression;
+use sql_engine::syntax::change::{
+    Change, ForeignKeySpec, IndexKind, IndexSpec, PartSource, PartSpec,
+};
 use sql_query::describe_expression;
 use sql_query::schema::{Check, ForeignKey, Index, ReferentialAction, Table, TableName, same_name};
 use sql_types::{Error, Result};

@@ -1,21 +1,23 @@
 //! The text of SHOW CREATE TABLE, in MySQL's normal form, which many libraries parse.
 
 use super::indexes::public_indexes;
-use super::{columns, indexes, partition_text, spatial};
-use crate::access::Definer;
-use crate::catalog::{StoredTable, StoredView};
-use crate::text::{hex, quote_name, quote_names, quote_string};
+use super::{indexes, partition_text, spatial};
+use sql_engine::access::Definer;
+use sql_engine::catalog::{StoredTable, StoredView};
+use sql_engine::schema::is_hidden;
+use sql_engine::text::{hex, quote_name, quote_names, quote_string};
 use sql_query::schema::{
     AutoIncrement, Column, ColumnDefault, ForeignKey, Index, IndexId, IndexPart, ReferentialAction,
     Table, TextParser,
 };
 use sql_types::{Collation, Context, Kind, Result, Type, Value};
 
+/// The text of SHOW CREATE TABLE.
 pub fn table(stored: &StoredTable, next_id: Option<u64>, cx: &Context) -> Result<String> {
     let table = &*stored.table;
     let collation = Collation::from_name(&table.collation)?;
     let mut lines = Vec::new();
-    for column in table.columns.iter().filter(|column| !columns::is_hidden(column)) {
+    for column in table.columns.iter().filter(|column| !is_hidden(column)) {
         let explicit = stored.explicit_collations.contains(&column.id);
         lines.push(column_line(column, collation, explicit, cx));
     }
@@ -60,6 +62,7 @@ pub fn view(stored: &StoredView, definer: &Definer) -> String {
     )
 }
 
+/// The text of SHOW CREATE DATABASE.
 pub fn database(name: &str, collation: Collation, if_not_exists: bool) -> String {
     let condition = if if_not_exists { "/*!32312 IF NOT EXISTS*/ " } else { "" };
     let mut options = format!("DEFAULT CHARACTER SET {}", collation.charset().name());
@@ -72,6 +75,7 @@ pub fn database(name: &str, collation: Collation, if_not_exists: bool) -> String
     )
 }
 
+/// The words after ON DELETE or ON UPDATE.
 pub fn action_name(action: ReferentialAction) -> &'static str {
     match action {
         ReferentialAction::NoAction => "NO ACTION",
@@ -81,6 +85,7 @@ pub fn action_name(action: ReferentialAction) -> &'static str {
     }
 }
 
+/// CURRENT_TIMESTAMP with the digits of a type.
 pub fn now_text(ty: &Type) -> String {
     match ty.scale {
         0 => "CURRENT_TIMESTAMP".into(),
@@ -179,7 +184,7 @@ fn index_line(table: &Table, index: &Index) -> String {
 fn part_text(table: &Table, part: &IndexPart) -> String {
     let column = indexes::column_of(table, part);
     let text = match (&column.generated, part.prefix.filter(|_| !column.ty.is_spatial())) {
-        (Some(generated), _) if columns::is_hidden(column) => format!("({})", generated.expression),
+        (Some(generated), _) if is_hidden(column) => format!("({})", generated.expression),
         (_, Some(prefix)) => format!("{}({prefix})", quote_name(&column.name)),
         (_, None) => quote_name(&column.name),
     };

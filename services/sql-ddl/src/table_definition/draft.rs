@@ -1,57 +1,19 @@
 //! A table's definition while the clauses of a statement are applied to it.
 
-use crate::catalog::StoredTable;
-use crate::syntax::change::Change;
-use sql_query::schema::{ColumnId, IndexId, Table, TableId, TableName, same_name};
+use sql_engine::catalog::StoredTable;
+use sql_engine::syntax::change::Change;
+use sql_query::schema::{ColumnId, IndexId, Table, same_name};
 use sql_types::{Collation, Context, Error, Level, Result};
 use std::sync::Arc;
 
 /// A definition that is being changed.
-pub struct Draft<'a> {
+pub(crate) struct Draft<'a> {
     pub table: Table,
     pub explicit_collations: Vec<ColumnId>,
     pub implicit_indexes: Vec<IndexId>,
     /// The definition before the statement.
     pub old: &'a StoredTable,
     pub cx: &'a Context,
-}
-
-/// A table without columns.
-pub fn empty(name: TableName, collation: Collation, temporary: bool, cx: &Context) -> StoredTable {
-    let table = Table {
-        id: TableId(0),
-        name,
-        kind: Default::default(),
-        columns: Vec::new(),
-        indexes: Vec::new(),
-        foreign_keys: Vec::new(),
-        checks: Vec::new(),
-        temporary,
-        collation: collation.name().to_owned(),
-        comment: String::new(),
-        next_column_id: 1,
-        next_index_id: 1,
-        partitioning: None,
-    };
-    StoredTable {
-        table: Arc::new(table),
-        complete_since: 0,
-        late_indexes: None,
-        created_micros: cx.now_micros,
-        explicit_collations: Vec::new(),
-        implicit_indexes: Vec::new(),
-        options: Vec::new(),
-        build: None,
-        statistics: None,
-        sampled_id: None,
-        histograms: Vec::new(),
-        has_other_engine: false,
-        former_columns: Default::default(),
-        repeats_rows: false,
-        unlogged_defaults: Vec::new(),
-        rebuild: None,
-        last_rebuild: None,
-    }
 }
 
 impl<'a> Draft<'a> {
@@ -122,7 +84,7 @@ pub fn names_other_engine(changes: &[Change]) -> Option<bool> {
 }
 
 /// The error for dropping a column or a key that does not exist.
-pub fn cannot_drop(name: &str) -> Error {
+pub(crate) fn cannot_drop(name: &str) -> Error {
     Error::new(1091, format!("Can't DROP '{name}'; check that column/key exists"))
 }
 
@@ -135,7 +97,7 @@ pub fn check_name(name: &str, code: u16, kind: &str) -> Result<()> {
 }
 
 /// Whether a table has a foreign key or a check of this name.
-pub fn has_constraint(table: &Table, name: &str) -> bool {
+pub(crate) fn has_constraint(table: &Table, name: &str) -> bool {
     table.foreign_keys.iter().any(|key| same_name(&key.name, name))
         || table.checks.iter().any(|check| same_name(&check.name, name))
 }

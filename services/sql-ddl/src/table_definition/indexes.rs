@@ -1,8 +1,10 @@
 //! Applies the clauses that add, rename and drop indexes, and checks the result.
 
 use super::draft::{Draft, cannot_drop, has_constraint};
-use super::{columns, expression, fulltext, spatial};
-use crate::syntax::change::{Change, IndexKind, IndexSpec, PartSource};
+use super::{fulltext, spatial};
+use sql_engine::schema::expression;
+use sql_engine::schema::{is_hidden, plain_column};
+use sql_engine::syntax::change::{Change, IndexKind, IndexSpec, PartSource};
 use sql_query::describe_expression;
 use sql_query::revision::REVISION;
 use sql_query::schema::{
@@ -23,12 +25,12 @@ pub fn begins_with(index: &Index, columns: &[ColumnId]) -> bool {
 }
 
 /// Whether a foreign key on these columns needs no index of its own beside this one.
-pub fn replaces_implicit(index: &Index, columns: &[ColumnId]) -> bool {
+pub(crate) fn replaces_implicit(index: &Index, columns: &[ColumnId]) -> bool {
     begins_with(index, columns) && index.parts[..columns.len()].iter().all(|part| !part.descending)
 }
 
 /// Drops indexes.
-pub fn drop(draft: &mut Draft, changes: &[Change]) -> Result<()> {
+pub(crate) fn drop(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     let table = &mut draft.table;
     for change in changes {
         let name = match change {
@@ -43,13 +45,13 @@ pub fn drop(draft: &mut Draft, changes: &[Change]) -> Result<()> {
         };
         let index = table.indexes.remove(position(table, name).map_err(|_| cannot_drop(name))?);
         let is_part = |column: &Column| index.parts.iter().any(|part| part.column == column.id);
-        table.columns.retain(|column| !(columns::is_hidden(column) && is_part(column)));
+        table.columns.retain(|column| !(is_hidden(column) && is_part(column)));
     }
     Ok(())
 }
 
 /// Changes and adds indexes.
-pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
+pub(crate) fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     let mut renames = Vec::new();
     for change in changes {
         match change {
@@ -95,7 +97,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
 }
 
 /// Adds an index, and returns its id.
-pub fn add(draft: &mut Draft, spec: &IndexSpec) -> Result<IndexId> {
+pub(crate) fn add(draft: &mut Draft, spec: &IndexSpec) -> Result<IndexId> {
     if spec.parts.len() > PARTS_MAX {
         let message = format!("Too many key parts specified; max {PARTS_MAX} parts allowed");
         return Err(Error::new(1070, message));
@@ -142,7 +144,7 @@ pub fn add(draft: &mut Draft, spec: &IndexSpec) -> Result<IndexId> {
 }
 
 /// Checks all indexes against the final columns, and puts them in MySQL's order.
-pub fn finish(draft: &mut Draft) -> Result<()> {
+pub(crate) fn finish(draft: &mut Draft) -> Result<()> {
     drop_redundant(draft);
     for position in 0..draft.table.indexes.len() {
         let name = &draft.table.indexes[position].name;
@@ -156,7 +158,7 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
         let columns = || index.parts.iter().map(|part| column_of(&draft.table, part));
         let nullable = index.unique && columns().any(|column| column.ty.nullable);
         let prefixed = index.unique && index.parts.iter().any(|part| part.prefix.is_some());
-        let functional = columns().any(columns::is_hidden);
+        let functional = columns().any(is_hidden);
         let searched = index.fulltext.is_some();
         (index.id != IndexId::PRIMARY, !index.unique, nullable, prefixed, functional, searched)
     });
@@ -165,7 +167,7 @@ pub fn finish(draft: &mut Draft) -> Result<()> {
 }
 
 /// Drops the indexes that were made for foreign keys and that another index can replace.
-pub fn drop_redundant(draft: &mut Draft) {
+pub(crate) fn drop_redundant(draft: &mut Draft) {
     for id in draft.implicit_indexes.clone() {
         let indexes = &mut draft.table.indexes;
         let Some(position) = indexes.iter().position(|index| index.id == id) else { continue };
@@ -177,6 +179,7 @@ pub fn drop_redundant(draft: &mut Draft) {
     draft.implicit_indexes.retain(|id| draft.table.indexes.iter().any(|index| index.id == *id));
 }
 
+/// The column of an index's part.
 pub fn column_of<'a>(table: &'a Table, part: &IndexPart) -> &'a Column {
     &table.columns[table.position(part.column)]
 }
@@ -236,7 +239,7 @@ fn hidden_column(draft: &mut Draft, text: &[u8]) -> Result<ColumnId> {
                        TEXT or JSON. Please consider using CAST.";
         return Err(Error::new(3757, message));
     }
-    let column = columns::plain(&mut draft.table, name, ty);
+    let column = plain_column(&mut draft.table, name, ty);
     let (id, generated) = (column.id, Some(Generated { expression, stored: false }));
     draft.table.columns.push(Column { generated, invisible: true, ..column });
     Ok(id)

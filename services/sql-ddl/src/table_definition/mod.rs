@@ -5,23 +5,19 @@
 //! matters: those that drop or change something use its old name, and those that add a key use the
 //! new names of its columns.
 
-pub mod columns;
-pub mod constraints;
+pub(crate) mod columns;
+pub(crate) mod constraints;
 pub mod create_table;
 pub mod draft;
-pub mod expression;
 mod fulltext;
 pub mod indexes;
 pub mod partition_text;
 pub mod partitions;
-pub mod programs;
-pub mod spatial;
-mod sys_views;
-pub mod system_tables;
+pub(crate) mod spatial;
 
-use crate::catalog::StoredTable;
-use crate::syntax::change::Change;
 use draft::{Draft, names_other_engine};
+use sql_engine::catalog::StoredTable;
+use sql_engine::syntax::change::Change;
 use sql_types::{Context, Result};
 
 /// Applies the changes, except for a new name of the table and AUTO_INCREMENT's next value.

@@ -1,12 +1,12 @@
 //! A table's partitions as SHOW CREATE TABLE and `information_schema.PARTITIONS` print them.
 
-use crate::text::{hex, quote_name, quote_names, quote_string};
+use sql_engine::text::{hex, quote_name, quote_names, quote_string};
 use sql_query::partition::{Bound, Listing, Method, Partition, Partitioning, Source};
 use sql_query::syntax::is_reserved;
 use sql_types::{Context, Value};
 
 /// The end of SHOW CREATE TABLE.
-pub fn clause(it: &Partitioning, cx: &Context) -> String {
+pub(crate) fn clause(it: &Partitioning, cx: &Context) -> String {
     let (version, by) = match &it.source {
         Source::Expression(sql) if sql.contains("to_seconds(") => {
             (50500, format!("{} ({sql})", method(it)))
@@ -29,6 +29,7 @@ pub fn clause(it: &Partitioning, cx: &Context) -> String {
     format!("\n/*!{version} PARTITION BY {by}{partitions} */")
 }
 
+/// The words after PARTITION BY.
 pub fn method(it: &Partitioning) -> &'static str {
     let (of_expression, of_columns) = match it.method {
         Method::Range => ("RANGE", "RANGE COLUMNS"),
@@ -39,6 +40,7 @@ pub fn method(it: &Partitioning) -> &'static str {
     if matches!(it.source, Source::Expression(_)) { of_expression } else { of_columns }
 }
 
+/// The expression or the columns by which rows are partitioned.
 pub fn expression(it: &Partitioning) -> Option<String> {
     match &it.source {
         Source::Expression(sql) => Some(sql.clone()),

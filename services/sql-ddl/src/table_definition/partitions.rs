@@ -1,9 +1,10 @@
 //! Applies the clauses about partitions, and checks a partitioned table.
 
 use super::draft::{Draft, check_name};
-use super::{expression, indexes};
-use crate::syntax::change::Change;
-use crate::syntax::table::partition::{
+use super::indexes;
+use sql_engine::schema::expression;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::table::partition::{
     NewPartitions, PartitionChange, PartitionSpec, PartitioningSpec, SourceSpec,
 };
 use sql_query::partition::{
@@ -27,7 +28,7 @@ pub fn clause(changes: &[Change]) -> Option<&PartitionChange> {
 }
 
 /// Applies that clause to a definition whose columns and indexes are final, and checks the result.
-pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
+pub(crate) fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
     if clause(changes).is_none() && draft.table.partitioning.is_none() {
         return Ok(());
     }
@@ -48,7 +49,7 @@ pub fn apply(draft: &mut Draft, changes: &[Change]) -> Result<()> {
 }
 
 /// Whether a row of `old` may have no partition in `new`.
-pub fn may_lack_partition(old: &Table, new: &Table) -> bool {
+pub(crate) fn may_lack_partition(old: &Table, new: &Table) -> bool {
     let Some(new) = &new.partitioning else { return false };
     if may_overflow(&new.source)
         && old.partitioning.as_ref().is_none_or(|it| it.source != new.source)
@@ -337,6 +338,6 @@ fn check(table: &Arc<Table>) -> Result<()> {
 }
 
 /// The error for a foreign key from or to a partitioned table.
-pub fn has_foreign_key() -> Error {
+pub(crate) fn has_foreign_key() -> Error {
     Error::new(1506, "Foreign keys are not yet supported in conjunction with partitioning")
 }

@@ -4,7 +4,7 @@
 //! it is stored as an ordinary index on the first bytes of the value, which serves `=`.
 
 use super::indexes::column_of;
-use crate::syntax::change::{IndexKind, IndexSpec};
+use sql_engine::syntax::change::{IndexKind, IndexSpec};
 use sql_query::schema::{Index, IndexPart, Table};
 use sql_types::{Error, Result, Spatial, Type};
 

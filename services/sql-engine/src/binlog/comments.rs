@@ -11,7 +11,7 @@ use sql_types::{Error, Result, SqlMode};
 const FIRST_VERSION: u32 = 80400;
 
 /// The text with its comments in a form that a MySQL replica reads as this server has.
-pub fn settle(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
+pub(crate) fn settle(text: &[u8], mode: SqlMode) -> Result<Vec<u8>> {
     let mut settled = text.to_vec();
     for at in comment_starts(text, mode)?.into_iter().map(|start| start + 2) {
         match version(&text[at..]) {

@@ -2,8 +2,8 @@
 //! has the right time zone and mode.
 
 use super::known;
-use crate::schema::columns::is_hidden;
 use crate::schema::expression;
+use crate::schema::is_hidden;
 use crate::session::binlog::Zones;
 use sql_query::expression_calls;
 use sql_query::schema::{Column, Generated, Table};
@@ -31,6 +31,7 @@ pub fn binding_context() -> Context {
     cx
 }
 
+/// Which time zones a table's generated columns need.
 pub fn zones(table: &Arc<Table>) -> Result<Zones> {
     let mut needed = Zones::Offsets;
     for sql in expression::generated(table).filter(|it| it.contains("convert_tz")) {
@@ -52,7 +53,7 @@ pub fn zones(table: &Arc<Table>) -> Result<Zones> {
 }
 
 /// Whether a column of this row gives the zone SYSTEM to a generated column.
-pub fn has_system_zone(table: &Table, row: &[Value]) -> bool {
+pub(crate) fn has_system_zone(table: &Table, row: &[Value]) -> bool {
     let conversions = expression::generated(table).filter(|it| it.contains("convert_tz"));
     let inputs = conversions.flat_map(expression::columns);
     inputs.filter_map(|name| row.get(table.column_named(&name)?)).any(names_system)
@@ -65,7 +66,7 @@ fn names_system(value: &Value) -> bool {
 }
 
 /// A name for a zone, so that a replica without time zone tables stops at it.
-pub fn zone_name(zone: &str) -> Option<String> {
+pub(crate) fn zone_name(zone: &str) -> Option<String> {
     if !zone.starts_with(['+', '-']) {
         return Some(zone.into());
     }
@@ -74,6 +75,6 @@ pub fn zone_name(zone: &str) -> Option<String> {
 }
 
 /// Whether a generated column may depend on `NO_BACKSLASH_ESCAPES`.
-pub fn matches_patterns(table: &Table) -> bool {
+pub(crate) fn matches_patterns(table: &Table) -> bool {
     expression::generated(table).any(|it| it.to_ascii_lowercase().contains("like"))
 }

@@ -38,7 +38,7 @@ pub fn protect(session: &Session, check: impl FnOnce() -> Result<()>) -> Result<
 }
 
 /// Keeps the time current while the binlog is sent to a MySQL or MariaDB server.
-pub struct Follower {
+pub(crate) struct Follower {
     next_check: Instant,
 }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// No zone has this name, so a MySQL replica stops at it.
 const NO_ZONE: &str = "generated columns would differ";
-pub const UTC: &str = "+00:00";
+pub(crate) const UTC: &str = "+00:00";
 const NO_ZEROS: u64 = SqlMode::NO_ZERO_DATE.0 | SqlMode::NO_ZERO_IN_DATE.0;
 const DATE_MODES: [u64; 3] =
     [NO_ZEROS, SqlMode::ALLOW_INVALID_DATES.0, SqlMode::TIME_TRUNCATE_FRACTIONAL.0];
@@ -25,10 +25,10 @@ const DATE_MODES: [u64; 3] =
 const DATE_WORDS: [&str; 11] =
     ["date", "time", "year", "quarter", "month", "week", "day", "hour", "minute", "second", "_tz"];
 const TABLES_KEPT: usize = 8;
-pub const BATCH_ROWS: usize = 256;
+pub(crate) const BATCH_ROWS: usize = 256;
 
 /// The time zone and the mode that a MySQL replica needs for a change, if it needs any.
-pub fn settings_to_log(
+pub(crate) fn settings_to_log(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
@@ -84,7 +84,7 @@ fn has_given_values(session: &Session) -> bool {
 }
 
 /// The definition that a replica has of a written table, if it has generated columns.
-pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
+pub(crate) fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
     let defined = has_given_values(session).then(|| session.catalog.table(&table.name)).flatten();
     let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
     table.columns.iter().any(|it| it.generated.is_some()).then(|| Arc::clone(table))
@@ -92,7 +92,7 @@ pub fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
 
 /// Analyzes a table's generated columns. The result is kept, because it takes binding each
 /// expression of the table.
-pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysis>> {
+pub(crate) fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysis>> {
     let kept = &mut session.binlog.analyses;
     if let Some(found) = kept.iter().find(|it| Arc::ptr_eq(&it.table, table)) {
         return Ok(Arc::clone(found));
@@ -114,7 +114,7 @@ pub fn analysis(session: &mut Session, table: &Arc<Table>) -> Result<Arc<Analysi
 
 /// A time zone and a mode under which some generated columns get the values that a row has. The mode
 /// has none of the `excluded` flags.
-pub fn find_settings(
+pub(crate) fn find_settings(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
@@ -146,7 +146,7 @@ pub fn find_settings(
 
 /// The least valid date that an expression reads or makes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum DatesMet {
+pub(crate) enum DatesMet {
     /// All of them exist.
     Valid,
     /// A text or a number is no date in any mode, or the expression fails under some mode, as
@@ -157,7 +157,7 @@ pub enum DatesMet {
 }
 
 /// Computes some generated columns of a row under the most lenient mode and under the strictest.
-pub fn dates_met(
+pub(crate) fn dates_met(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,

@@ -19,21 +19,22 @@ const COMPUTED: [&str; 5] =
 const POLL: Duration = Duration::from_millis(100);
 
 /// Called when planning reads a variable.
-pub fn note_read(session: &mut Session, name: &str) {
+pub(crate) fn note_read(session: &mut Session, name: &str) {
     if matches!(session.binlog.variables, ReplicationVariables::Unread) && COMPUTED.contains(&name)
     {
         session.binlog.variables = ReplicationVariables::Missed;
     }
 }
 
-pub fn were_missed(session: &Session) -> bool {
+pub(crate) fn were_missed(session: &Session) -> bool {
     matches!(session.binlog.variables, ReplicationVariables::Missed)
 }
 
-pub fn forget(session: &mut Session) {
+pub(crate) fn forget(session: &mut Session) {
     session.binlog.variables = ReplicationVariables::Unread;
 }
 
+/// Reads the values of the variables about GTIDs into the session.
 pub async fn load(session: &mut Session) -> Result<()> {
     let (identity, store) = (session.engine.identity().await?, &session.engine.store);
     let txn = store.begin(Isolation::RepeatableRead);
@@ -44,7 +45,7 @@ pub async fn load(session: &mut Session) -> Result<()> {
     Ok(())
 }
 
-pub fn read(session: &Session, name: &str) -> Option<Value> {
+pub(crate) fn read(session: &Session, name: &str) -> Option<Value> {
     if name == "binlog_expire_logs_seconds" {
         return Some((session.engine.context.settings().number(BINLOG_RETENTION) * 3600).into());
     }
@@ -63,7 +64,7 @@ pub fn read(session: &Session, name: &str) -> Option<Value> {
 }
 
 /// Carries out SET GLOBAL if the variable belongs to the replica, and returns whether it does.
-pub async fn assign(session: &Session, name: &str, value: &Value) -> Result<bool> {
+pub(crate) async fn assign(session: &Session, name: &str, value: &Value) -> Result<bool> {
     let (replica, text) = (&session.engine.replication.replica, value.as_str().unwrap_or_default());
     match name {
         "gtid_purged" => {
@@ -87,7 +88,11 @@ pub async fn assign(session: &Session, name: &str, value: &Value) -> Result<bool
 }
 
 /// WAIT_FOR_EXECUTED_GTID_SET. Returns whether the time has run out.
-pub async fn wait_for(session: &Session, gtids: &Value, timeout: Option<Duration>) -> Result<bool> {
+pub(crate) async fn wait_for(
+    session: &Session,
+    gtids: &Value,
+    timeout: Option<Duration>,
+) -> Result<bool> {
     let wanted: GtidSet = gtids
         .as_str()
         .ok_or_else(|| Error::wrong_arguments("WAIT_FOR_EXECUTED_GTID_SET"))?
@@ -109,7 +114,7 @@ pub async fn wait_for(session: &Session, gtids: &Value, timeout: Option<Duration
 
 /// SOURCE_POS_WAIT. Its result is 0 if the replica had applied the position, 1 if it has since, -1
 /// if the time has run out, and NULL if no applier runs.
-pub async fn wait_for_position(
+pub(crate) async fn wait_for_position(
     session: &Session,
     (file, offset): (&str, u64),
     timeout: Option<Duration>,
@@ -144,7 +149,7 @@ fn file_parts(file: &str) -> Option<(&str, u64)> {
 }
 
 /// The GTIDs of one set that another does not have.
-pub fn subtract(all: &Value, removed: &Value, cx: &Context) -> Result<GtidSet> {
+pub(crate) fn subtract(all: &Value, removed: &Value, cx: &Context) -> Result<GtidSet> {
     let (all, removed): (GtidSet, GtidSet) =
         (all.to_text(cx).parse()?, removed.to_text(cx).parse()?);
     Ok(all.without(&removed))

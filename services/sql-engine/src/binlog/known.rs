@@ -28,7 +28,7 @@ const FIELDS: &str = "YymcdeHkisSfT";
 const NUMBER_LENGTH_MAX: u32 = 40;
 
 /// The calls that make a column's default or generated value. The last is the `store` of the result.
-pub fn calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
+pub(crate) fn calls(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Vec<BoundCall>> {
     let Some(sql) = expression::of_column(column) else { return Ok(Vec::new()) };
     let mut calls = expression_calls(sql, table, cx)?;
     let result = describe_expression(sql, table, cx)?.ty;
@@ -59,7 +59,11 @@ pub fn dependency(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<O
 }
 
 /// Describes a part of a column's expression that the list does not cover.
-pub fn unlisted(table: &Arc<Table>, column: &Column, cx: &Context) -> Result<Option<String>> {
+pub(crate) fn unlisted(
+    table: &Arc<Table>,
+    column: &Column,
+    cx: &Context,
+) -> Result<Option<String>> {
     unlisted_part(table, column, &calls(table, column, cx)?, cx)
 }
 
@@ -130,24 +134,28 @@ fn mixes_collations(call: &BoundCall) -> bool {
 }
 
 /// Whether each argument is in one of the classes of its word in a signature.
-pub fn fits(call: &BoundCall, signature: &str, is_in: impl Fn(char, &Argument) -> bool) -> bool {
+pub(crate) fn fits(
+    call: &BoundCall,
+    signature: &str,
+    is_in: impl Fn(char, &Argument) -> bool,
+) -> bool {
     let words = signature.split(' ').chain(signature.rsplit(' ').take(1).cycle());
     call.arguments.iter().zip(words).all(|(it, word)| word.chars().any(|class| is_in(class, it)))
 }
 
 /// A call with the types of its arguments.
-pub fn describe(BoundCall { name, arguments }: &BoundCall) -> String {
+pub(crate) fn describe(BoundCall { name, arguments }: &BoundCall) -> String {
     let kinds = Vec::from_iter(arguments.iter().map(|it| format!("{:?}", it.ty.kind))).join(", ");
     format!("{}() for ({})", name.to_uppercase(), kinds.to_uppercase())
 }
 
 /// Whether a text is a date, which a time may follow.
-pub fn is_date(text: &str) -> bool {
+pub(crate) fn is_date(text: &str) -> bool {
     text.len() >= 10 && begins(text, "0000-00-00 00:00:00.000000")
 }
 
 /// Whether a text is the beginning of a form, in which 0 stands for any digit.
-pub fn begins(text: &str, form: &str) -> bool {
+pub(crate) fn begins(text: &str, form: &str) -> bool {
     let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
     text.len() <= form.len() && text.bytes().zip(form.bytes()).all(fits)
 }

@@ -1,7 +1,7 @@
 //! Records a session's changes for the binlog, and begins sending the binlog to a replica.
 
-pub mod assertion;
-pub mod cascades;
+pub(crate) mod assertion;
+pub(crate) mod cascades;
 pub mod comments;
 pub mod expressions;
 pub mod followers;
@@ -10,7 +10,7 @@ pub mod gtids;
 pub mod known;
 pub mod repeatable;
 pub mod statements;
-pub mod virtual_dates;
+pub(crate) mod virtual_dates;
 
 pub use replication::source::{COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID};
 pub use replication::{is_transient, row_checksum, row_key};
@@ -31,11 +31,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
-pub fn records_rows(session: &Session) -> bool {
+pub(crate) fn records_rows(session: &Session) -> bool {
     session.variables.logs_changes
         && (session.tables.overlay.is_none() || session.tables.is_filling)
 }
 
+/// Records a row's values before and after a change, if the session logs them.
 pub fn row_changed(
     session: &mut Session,
     txn: &Transaction,
@@ -188,7 +189,7 @@ pub fn with_definer(text: &[u8], mode: SqlMode, definer: &access::Definer) -> Re
     Ok([&text[..start], clause.as_bytes(), &text[end..]].concat())
 }
 
-pub async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
+pub(crate) async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
     session.access.require_on_server(&access::REPLICATE)?;
     session.transactions.rollback().await;
     let variable = |name: &str| {

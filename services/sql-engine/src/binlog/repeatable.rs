@@ -73,7 +73,7 @@ pub fn differing_call(calls: &[BoundCall]) -> Option<String> {
 }
 
 /// What one call depends on besides its arguments.
-pub fn dependency(BoundCall { name, arguments }: &BoundCall) -> Option<String> {
+pub(crate) fn dependency(BoundCall { name, arguments }: &BoundCall) -> Option<String> {
     let is_exact = |it: &Argument| it.ty.is_integer() || it.ty.kind == Kind::Decimal;
     let is_offset = |it: &Argument| {
         it.constant.as_ref().and_then(Value::as_str).is_some_and(|it| it.starts_with(['+', '-']))

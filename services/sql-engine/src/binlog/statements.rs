@@ -20,7 +20,11 @@ const HARMLESS_WARNINGS: [u16; 2] = [1062, 1364];
 type Used = (Privilege, TableName, Option<String>);
 
 /// Call this before a write runs. What it finds fails the write only if that is going to be logged.
-pub async fn prepare(session: &mut Session, statement: &Statement, text: &[u8]) -> Result<()> {
+pub(crate) async fn prepare(
+    session: &mut Session,
+    statement: &Statement,
+    text: &[u8],
+) -> Result<()> {
     session.refresh().await?;
     let verdict = shape_of(session, statement).unwrap_or_else(|error| Err(error.message));
     session.binlog.statement = Some((bytes::Bytes::copy_from_slice(text), verdict));
@@ -42,7 +46,7 @@ fn shape_of(session: &mut Session, statement: &Statement) -> Result<Verdict> {
 }
 
 /// Call this after a plan has run. `used` are the tables and views that it names.
-pub fn record(
+pub(crate) fn record(
     session: &Session,
     cx: &Context,
     txn: &Transaction,
@@ -112,7 +116,7 @@ pub fn unsafe_warning(shape: Shape, cx: &Context) -> Option<String> {
     reason
 }
 
-pub fn refusal(why: &str) -> Error {
+pub(crate) fn refusal(why: &str) -> Error {
     Error::unsupported(format!(
         "binlog_format=STATEMENT for a write that {why}; set binlog_format to ROW"
     ))

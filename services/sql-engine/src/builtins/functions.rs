@@ -44,7 +44,7 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
     Some(if counts.contains(&arguments) { Ok(ty) } else { Err(Error::new(1582, message())) })
 }
 
-pub async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Result<Value> {
+pub(crate) async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Result<Value> {
     crate::session::replication::source_link::check_local_lock(session, name).await?;
     let (cx, diagnostics) = (&Context::default(), &mut session.diagnostics);
     Ok(match (name, arguments) {

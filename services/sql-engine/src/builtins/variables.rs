@@ -7,7 +7,7 @@ use sql_query::VariableScope;
 use sql_types::{Error, Result, Value};
 
 /// Whether reading a variable in this scope depends on the catalog.
-pub fn is_read_globally(scope: VariableScope, name: &str) -> bool {
+pub(crate) fn is_read_globally(scope: VariableScope, name: &str) -> bool {
     scope == VariableScope::Global
         || definitions::find(name).is_ok_and(|it| it.scope == VarScope::Global)
 }
@@ -26,7 +26,7 @@ pub fn read(session: &Session, scope: VariableScope, name: &str) -> Result<Value
     }
 }
 
-pub fn global_value(session: &Session, definition: &Definition) -> Value {
+pub(crate) fn global_value(session: &Session, definition: &Definition) -> Value {
     if let Some(value) = gtids::read(session, definition.name) {
         return value;
     }
@@ -37,7 +37,7 @@ pub fn global_value(session: &Session, definition: &Definition) -> Value {
     }
 }
 
-pub fn session_value(session: &Session, name: &str) -> Value {
+pub(crate) fn session_value(session: &Session, name: &str) -> Value {
     let current = session.database.as_ref().and_then(|name| session.catalog.databases.get(name));
     let current = || session.variables.database_collation().or(current.copied());
     let collation = || current().unwrap_or_else(|| session.variables.server_collation());

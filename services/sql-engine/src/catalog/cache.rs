@@ -9,6 +9,7 @@ use sql_types::Result;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
+/// The newest catalog that this node has read.
 #[derive(Default)]
 pub struct Cache {
     current: Mutex<Arc<Catalog>>,
@@ -23,7 +24,7 @@ impl Cache {
     }
 
     /// The catalog at `version` or later.
-    pub async fn at_least(&self, store: &Store, version: u64) -> Result<Arc<Catalog>> {
+    pub(crate) async fn at_least(&self, store: &Store, version: u64) -> Result<Arc<Catalog>> {
         let known = self.current();
         if known.version >= version {
             return Ok(known);

@@ -49,10 +49,12 @@ impl Edit {
         Ok(Edit { txn, catalog, changed, only_removes: true })
     }
 
+    /// The catalog with the changes so far.
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
 
+    /// The transaction that stores the changes.
     pub fn transaction(&self) -> &Transaction {
         &self.txn
     }
@@ -67,6 +69,7 @@ impl Edit {
         })
     }
 
+    /// Adds or replaces an entry.
     pub fn put(&mut self, record: Record) -> Result<()> {
         let key = record.key();
         self.txn.put(key.bytes(), record.encode()).map_err(store_error)?;
@@ -76,10 +79,12 @@ impl Edit {
         Ok(())
     }
 
+    /// Adds or replaces a table.
     pub fn put_table(&mut self, stored: StoredTable) -> Result<()> {
         self.put(Record::Table(stored))
     }
 
+    /// Removes an entry.
     pub fn remove(&mut self, key: Key) -> Result<()> {
         self.txn.delete(key.bytes()).map_err(store_error)?;
         self.catalog.apply(&key, None)?;

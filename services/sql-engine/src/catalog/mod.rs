@@ -25,6 +25,7 @@ use stored::{Key, Record};
 
 /// The whole catalog at one version.
 #[derive(Clone, Default)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Catalog {
     /// The store's `catalog_version`.
     pub version: u64,
@@ -42,12 +43,14 @@ pub struct Catalog {
 
 /// Tables and views share one namespace.
 #[derive(Clone)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Object {
     Table(Arc<StoredTable>),
     View(Arc<StoredView>),
 }
 
 impl Catalog {
+    /// A database's default collation. It fails if there is no such database.
     pub fn collation_of(&self, database: &str) -> Result<Collation> {
         self.check_not_built_in(database)?;
         self.databases.get(database).copied().ok_or_else(|| Error::unknown_database(database))
@@ -65,6 +68,7 @@ impl Catalog {
         Err(Error::new(1044, message))
     }
 
+    /// A table, but not a view.
     pub fn table(&self, name: &TableName) -> Option<&Arc<StoredTable>> {
         self.objects.get(name).and_then(Object::as_table)
     }
@@ -74,6 +78,7 @@ impl Catalog {
         self.table(&table.name).filter(|it| it.table.id == table.id)
     }
 
+    /// All tables.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<StoredTable>> {
         self.objects.values().filter_map(Object::as_table)
     }
@@ -149,6 +154,7 @@ impl Catalog {
 }
 
 impl Object {
+    /// Its database and name.
     pub fn name(&self) -> &TableName {
         match self {
             Object::Table(stored) => &stored.table.name,
@@ -156,6 +162,7 @@ impl Object {
         }
     }
 
+    /// What the planner sees of it.
     pub fn relation(&self) -> Relation {
         match self {
             Object::Table(stored) => Relation::Table(Arc::clone(&stored.table)),
@@ -163,6 +170,7 @@ impl Object {
         }
     }
 
+    /// `None` for a view.
     pub fn as_table(&self) -> Option<&Arc<StoredTable>> {
         match self {
             Object::Table(stored) => Some(stored),

@@ -20,6 +20,7 @@ pub struct Programs {
 
 /// What names a program. The case of its name does not matter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct ProgramKey {
     pub database: String,
     pub kind: Kind,
@@ -27,7 +28,9 @@ pub struct ProgramKey {
     pub name: String,
 }
 
+/// A procedure, a function, a trigger or an event.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct StoredProgram {
     pub name: TableName,
     pub definer: Definer,
@@ -47,7 +50,9 @@ pub struct StoredProgram {
     pub detail: Detail,
 }
 
+/// What depends on a program's kind.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Detail {
     Routine(Routine),
     Trigger(Trigger),
@@ -56,6 +61,7 @@ pub enum Detail {
 
 /// A procedure or a function.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Routine {
     pub parameters: Vec<(String, ParameterMode, Type)>,
     /// The parameters as they were written.
@@ -74,7 +80,9 @@ pub struct Routine {
     pub kept_action: Option<String>,
 }
 
+/// When a trigger runs.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Trigger {
     /// It lies in the trigger's database.
     pub table: String,
@@ -84,7 +92,9 @@ pub struct Trigger {
     pub order: u32,
 }
 
+/// When an event runs.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Event {
     /// The generation of the catalog that has created it. It names the record of its last run.
     pub id: u64,
@@ -102,6 +112,7 @@ pub struct Event {
 
 /// Times are seconds since the Unix epoch.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Schedule {
     pub starts: i64,
     pub ends: Option<i64>,
@@ -109,6 +120,7 @@ pub struct Schedule {
     pub interval: Option<Interval>,
 }
 
+/// The period of a recurring event.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Interval {
     /// Such as `HOUR_MINUTE`.
@@ -118,6 +130,7 @@ pub struct Interval {
 }
 
 impl Programs {
+    /// The program of a kind with this name.
     pub fn get(&self, kind: Kind, name: &TableName) -> Option<&Arc<StoredProgram>> {
         self.all.get(&ProgramKey::new(kind, name))
     }
@@ -127,6 +140,7 @@ impl Programs {
         self.all.values()
     }
 
+    /// All programs of a database.
     pub fn in_database<'a>(
         &'a self,
         name: &'a str,
@@ -135,6 +149,7 @@ impl Programs {
         self.all.range(first..).take_while(move |(key, _)| key.database == name).map(|it| it.1)
     }
 
+    /// The triggers of a table.
     pub fn triggers_of(&self, table: &TableName) -> &[Arc<StoredProgram>] {
         self.triggers.get(table).map_or(&[], Vec::as_slice)
     }
@@ -179,12 +194,14 @@ impl Programs {
 }
 
 impl ProgramKey {
+    /// The key of a program with this name.
     pub fn new(kind: Kind, name: &TableName) -> ProgramKey {
         ProgramKey { database: name.database.clone(), kind, name: name.name.to_lowercase() }
     }
 }
 
 impl StoredProgram {
+    /// Its kind.
     pub fn kind(&self) -> Kind {
         match &self.detail {
             Detail::Routine(Routine { returns: None, .. }) => Kind::Procedure,
@@ -194,22 +211,27 @@ impl StoredProgram {
         }
     }
 
+    /// Its key in the catalog.
     pub fn key(&self) -> ProgramKey {
         ProgramKey::new(self.kind(), &self.name)
     }
 
+    /// The mode in which it runs.
     pub fn sql_mode(&self) -> SqlMode {
         SqlMode(self.mode)
     }
 
+    /// Its details if it is a procedure or a function.
     pub fn routine(&self) -> Option<&Routine> {
         if let Detail::Routine(routine) = &self.detail { Some(routine) } else { None }
     }
 
+    /// Its details if it is a trigger.
     pub fn trigger(&self) -> Option<&Trigger> {
         if let Detail::Trigger(trigger) = &self.detail { Some(trigger) } else { None }
     }
 
+    /// Its details if it is an event.
     pub fn event(&self) -> Option<&Event> {
         if let Detail::Event(event) = &self.detail { Some(event) } else { None }
     }

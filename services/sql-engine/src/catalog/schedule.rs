@@ -21,6 +21,7 @@ const PARTS: [(&str, i64); 8] = [
 ];
 
 impl Interval {
+    /// Whether a unit is counted in months rather than seconds.
     pub fn counts_months(unit: &str) -> bool {
         unit.starts_with("YEAR") || matches!(unit, "QUARTER" | "MONTH")
     }
@@ -49,6 +50,7 @@ impl Interval {
 }
 
 impl Event {
+    /// The zone of its schedule.
     pub fn zone(&self) -> TimeZone {
         TimeZone::parse(&self.time_zone).unwrap_or_default()
     }

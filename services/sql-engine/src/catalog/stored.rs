@@ -31,12 +31,15 @@ const REBUILD_FORMAT: u8 = 2;
 const PROGRAM_FORMAT: u8 = 4;
 const SEARCH_FORMAT: u8 = 3;
 const SPATIAL_FORMAT: u8 = 5;
+/// How many generations the log of changes keeps.
 pub const LOG_LENGTH: u64 = 256;
-pub const GENERATION: Bytes = Bytes::from_static(b"cg");
+pub(crate) const GENERATION: Bytes = Bytes::from_static(b"cg");
+/// The prefix of the entries' keys.
 pub const ENTRIES: &[u8] = b"ce";
 
 /// A table's definition with what only DDL and SHOW need.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct StoredTable {
     #[serde(with = "shared")]
     pub table: Arc<Table>,
@@ -95,6 +98,7 @@ pub struct LateIndexes {
 
 /// What `ANALYZE TABLE … UPDATE HISTOGRAM` has made of one column.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Histogram {
     pub column: ColumnId,
     /// The column's type then. As in MySQL, the histogram does not outlive it.
@@ -107,6 +111,7 @@ pub struct Histogram {
 
 /// An ALTER TABLE that copies or checks all rows while they are written.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Rebuild {
     /// Names its change log and its progress. It is the id of the copy too, if there is one.
     pub id: TableId,
@@ -132,6 +137,7 @@ pub enum RowWork {
 
 /// What an ALTER TABLE makes of a table.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Alteration {
     /// The new definition, still under the old name.
     pub new: StoredTable,
@@ -149,6 +155,7 @@ pub struct Alteration {
 
 /// A statement, with the settings of its session that its result and its binlog event depend on.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct StoredStatement {
     pub text: Vec<u8>,
     pub database: Option<String>,
@@ -163,6 +170,7 @@ pub struct StoredStatement {
 
 /// The statement whose indexes are being built.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Build {
     pub statement: String,
     pub database: Option<String>,
@@ -176,7 +184,9 @@ pub struct Build {
     pub mode: Option<u64>,
 }
 
+/// A view with what only DDL and SHOW need.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct StoredView {
     #[serde(with = "shared")]
     pub view: Arc<View>,
@@ -189,6 +199,7 @@ pub struct StoredView {
 
 /// The last run of an event. Times are seconds since the Unix epoch.
 #[derive(Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct LastRun {
     /// The time in its schedule.
     pub due: i64,
@@ -197,6 +208,7 @@ pub struct LastRun {
 
 /// What names an entry.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Key {
     Database(String),
     Object(TableName),
@@ -206,6 +218,7 @@ pub enum Key {
 
 /// What an entry holds.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Record {
     Database { name: String, collation: String },
     Table(StoredTable),
@@ -225,7 +238,7 @@ impl StoredTable {
     }
 
     /// The indexes that a snapshot of a generation lacks, or `None` if it lacks the rows too.
-    pub fn indexes_newer_than(&self, generation: u64) -> Option<Vec<IndexId>> {
+    pub(crate) fn indexes_newer_than(&self, generation: u64) -> Option<Vec<IndexId>> {
         if self.complete_since <= generation {
             return Some(Vec::new());
         }
@@ -255,7 +268,7 @@ impl StoredTable {
     }
 
     /// Whether it has a spatial column, or gets one by its rebuild.
-    pub fn has_spatial_format(&self) -> bool {
+    pub(crate) fn has_spatial_format(&self) -> bool {
         self.table.columns.iter().any(|column| column.ty.is_spatial())
             || self.rebuild.as_ref().is_some_and(|it| it.alteration.new.has_spatial_format())
     }
@@ -263,7 +276,7 @@ impl StoredTable {
 
 impl StoredProgram {
     /// Whether a parameter or its result has a spatial type.
-    pub fn has_spatial_format(&self) -> bool {
+    pub(crate) fn has_spatial_format(&self) -> bool {
         self.routine().is_some_and(|it| {
             it.parameters.iter().map(|(_, _, ty)| ty).chain(&it.returns).any(Type::is_spatial)
         })
@@ -283,6 +296,7 @@ impl StoredView {
 }
 
 impl Key {
+    /// The key as it is stored.
     pub fn bytes(&self) -> Bytes {
         let name = match self {
             Key::Database(name) => format!("d{name}"),
@@ -295,7 +309,7 @@ impl Key {
 }
 
 impl Record {
-    pub fn has_spatial_format(&self) -> bool {
+    pub(crate) fn has_spatial_format(&self) -> bool {
         match self {
             Record::Table(stored) => stored.has_spatial_format(),
             Record::Program(program) => program.has_spatial_format(),
@@ -303,6 +317,7 @@ impl Record {
         }
     }
 
+    /// The stored form.
     pub fn encode(&self) -> Bytes {
         if self.has_spatial_format() {
             return encode_as(SPATIAL_FORMAT, self);
@@ -317,6 +332,7 @@ impl Record {
         encode_as(if is_rebuilt { REBUILD_FORMAT } else { FORMAT }, self)
     }
 
+    /// The key under which it is stored.
     pub fn key(&self) -> Key {
         match self {
             Record::Database { name, .. } => Key::Database(name.clone()),
@@ -328,26 +344,29 @@ impl Record {
     }
 }
 
-pub fn log_key(generation: u64) -> Bytes {
+pub(crate) fn log_key(generation: u64) -> Bytes {
     [b"cl", &generation.to_be_bytes()[..]].concat().into()
 }
 
+/// Where the progress of the work on a table is stored.
 pub fn progress_key(table: TableId) -> Bytes {
     [b"cp", &table.0.to_be_bytes()[..]].concat().into()
 }
 
+/// Where an event's last run is stored.
 pub fn last_run_key(event: u64) -> Bytes {
     [b"cv", &event.to_be_bytes()[..]].concat().into()
 }
 
-pub fn scratch_prefix(node: u64) -> Vec<u8> {
+pub(crate) fn scratch_prefix(node: u64) -> Vec<u8> {
     [b"cs", &node.to_be_bytes()[..]].concat()
 }
 
-pub fn scratch_key(node: u64, table: TableId) -> Bytes {
+pub(crate) fn scratch_key(node: u64, table: TableId) -> Bytes {
     [&scratch_prefix(node)[..], &table.0.to_be_bytes()].concat().into()
 }
 
+/// The stored form.
 pub fn encode(value: &impl Serialize) -> Bytes {
     encode_as(FORMAT, value)
 }
@@ -358,6 +377,7 @@ fn encode_as(format: u8, value: &impl Serialize) -> Bytes {
     bytes.into()
 }
 
+/// Reads what [`encode`] has written.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     match bytes {
         [FORMAT..=SPATIAL_FORMAT, json @ ..] => serde_json::from_slice(json)
@@ -377,7 +397,7 @@ pub fn is_unfinished(bytes: &[u8]) -> bool {
 }
 
 /// The generation that a value of [`GENERATION`] holds.
-pub fn generation(value: Option<Bytes>) -> Result<u64> {
+pub(crate) fn generation(value: Option<Bytes>) -> Result<u64> {
     value.map_or(Ok(0), |bytes| decode(&bytes))
 }
 
@@ -385,11 +405,14 @@ mod shared {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
     use std::sync::Arc;
 
-    pub fn serialize<T: Serialize, S: Serializer>(it: &Arc<T>, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<T: Serialize, S: Serializer>(
+        it: &Arc<T>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
         T::serialize(it, to)
     }
 
-    pub fn deserialize<'a, T: Deserialize<'a>, D: Deserializer<'a>>(
+    pub(crate) fn deserialize<'a, T: Deserialize<'a>, D: Deserializer<'a>>(
         from: D,
     ) -> Result<Arc<T>, D::Error> {
         T::deserialize(from).map(Arc::new)

@@ -4,7 +4,7 @@
 
 mod shape;
 
-pub use shape::Shape;
+pub use shape::{MYSQL_KEYWORDS, Shape};
 
 use crate::{process, redaction, text};
 use bytes::Bytes;
@@ -42,18 +42,20 @@ pub struct Digests {
 }
 
 /// One statement that has ended.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Execution<'a> {
     pub database: Option<&'a str>,
     pub shape: &'a Shape,
     /// The text as the process list has it.
     pub text: &'a [u8],
-    pub started_micros: i64,
-    pub took: Duration,
+    pub(crate) started_micros: i64,
+    pub(crate) took: Duration,
     pub counts: Counts,
 }
 
 /// What is added up.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Counts {
     pub errors: u64,
     pub warnings: u64,
@@ -66,6 +68,7 @@ pub struct Counts {
 
 /// The statements of one shape in one database. Durations are in nanoseconds.
 #[derive(Clone, Default, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Sums {
     pub database: Option<String>,
     pub digest: Option<String>,
@@ -84,6 +87,7 @@ pub struct Sums {
 
 /// One statement with its values.
 #[derive(Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Sample {
     pub text: String,
     pub seen_micros: i64,
@@ -109,6 +113,7 @@ impl Digests {
         digests
     }
 
+    /// Counts one execution.
     pub fn add(&self, execution: &Execution) {
         let mut hasher = DefaultHasher::new();
         (execution.database, execution.shape.hash).hash(&mut hasher);

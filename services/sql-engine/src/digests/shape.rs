@@ -28,9 +28,12 @@ const SYNONYMS: &str = "BIGINT=INT8 CHAR=CHARACTER COLUMNS=FIELDS CURRENT_DATE=C
 const BEFORE_SIGNS: &str = "( , + - * / % & | ^ << >> && || AND BETWEEN CASE DIV ELSEIF IF \
     INTERVAL LIKE MOD NOT OR RETURN RLIKE SELECT UNTIL WHEN WHILE XOR";
 
+/// The keywords of MySQL 8.4, with spaces between them.
+pub const MYSQL_KEYWORDS: &str = include_str!("keywords.txt");
+
 /// Each keyword with how it is written, and whether it needs a parenthesis after it.
 static KEYWORDS: LazyLock<HashMap<&str, (&str, bool)>> = LazyLock::new(|| {
-    let plain = include_str!("../information_schema/keywords.txt").split_ascii_whitespace();
+    let plain = MYSQL_KEYWORDS.split_ascii_whitespace();
     let mut all = HashMap::from_iter(plain.map(|word| (word, (word, false))));
     all.extend(FUNCTIONS.split(' ').map(|word| (word, (word, true))));
     for (word, synonym) in SYNONYMS.split(' ').filter_map(|pair| pair.split_once('=')) {
@@ -80,6 +83,7 @@ impl Shape {
         Shape { text, hash: hasher.finish() }
     }
 
+    /// The statement without its values.
     pub fn text(&self) -> &str {
         self.text.trim_start()
     }

@@ -6,6 +6,7 @@ mod replication;
 pub mod write_counts;
 
 use self::replication::Replication;
+use crate::Administration;
 use crate::catalog::{Cache, Catalog};
 use crate::digests::Digests;
 use crate::incidents::Incidents;
@@ -39,10 +40,8 @@ pub const SNOWFLAKE_COUNTER: &[u8] = b"catalog: snowflake ids";
 /// The room for templates is this part of the budget for requests.
 const TEMPLATE_PARTS: usize = 8;
 
-/// Called when a node first sees a version of the catalog, to start the work that it asks for.
-pub type CatalogHook = fn(&Arc<Engine>, &Catalog);
-
 /// The SQL engine of one node. It sends no request before its first session.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Engine {
     pub context: Context,
     pub store: Store,
@@ -63,14 +62,19 @@ pub struct Engine {
     pub watched: Mutex<BTreeSet<Vec<u8>>>,
     /// The port that the node tells its clients, once a session has been opened.
     pub port: OnceCell<u16>,
-    on_new_catalog: CatalogHook,
-    /// The newest version of the catalog that the hook has seen.
+    pub(crate) administration: &'static dyn Administration,
+    /// The newest version of the catalog whose work has been resumed.
     seen_version: AtomicU64,
     snowflakes: tokio::sync::Mutex<Range<u64>>,
 }
 
 impl Engine {
-    pub fn start(context: &Context, store: Store, on_new_catalog: CatalogHook) -> Arc<Engine> {
+    /// Starts the parts that answer other nodes.
+    pub fn start(
+        context: &Context,
+        store: Store,
+        administration: &'static dyn Administration,
+    ) -> Arc<Engine> {
         let processes = Processes::start(context.peers());
         let delivery = Delivery::start(&store, &context.peers(), context.metrics());
         let users = Users::new(context);
@@ -93,13 +97,13 @@ impl Engine {
             template_room: (context.resources().usage().budget_bytes / TEMPLATE_PARTS).into(),
             watched: Mutex::default(),
             port: OnceCell::new(),
-            on_new_catalog,
+            administration,
             seen_version: AtomicU64::new(0),
             snowflakes: tokio::sync::Mutex::default(),
         })
     }
 
-    pub async fn learn_port(&self) {
+    pub(crate) async fn learn_port(&self) {
         let find = || async {
             let nodes = self.context.nodes().await;
             let own = nodes.iter().find(|node| node.id == self.context.node());
@@ -116,11 +120,11 @@ impl Engine {
     }
 
     /// The catalog at `version` or later. Work that a crash has left undone is taken up here.
-    pub async fn catalog_at(self: &Arc<Self>, version: u64) -> Result<Arc<Catalog>> {
+    pub(crate) async fn catalog_at(self: &Arc<Self>, version: u64) -> Result<Arc<Catalog>> {
         let catalog = self.catalog.at_least(&self.store, version).await?;
         let seen_version = self.seen_version.fetch_max(catalog.version, Ordering::Relaxed);
         if seen_version < catalog.version {
-            (self.on_new_catalog)(self, &catalog);
+            self.administration.resume(self, &catalog);
         }
         if seen_version == 0 && catalog.version > 0 {
             self.replication.wake();
@@ -134,7 +138,7 @@ impl Engine {
 
     /// An id that is unique in the cluster, and rises on each node. A counter makes it unique, so
     /// the nodes' clocks affect only the order.
-    pub async fn snowflake_id(&self) -> Result<u64> {
+    pub(crate) async fn snowflake_id(&self) -> Result<u64> {
         let first_at = |ms: u64| ms.saturating_sub(SNOWFLAKE_EPOCH_MS) << SNOWFLAKE_SHIFT;
         let mut block = self.snowflakes.lock().await;
         let now_ms = now_micros() as u64 / 1000;

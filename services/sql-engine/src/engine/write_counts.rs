@@ -26,6 +26,7 @@ const SKEW_MICROS: i64 = 1_000_000;
 /// The counts of dropped tables are forgotten when there are this many counts too many.
 const SPARE_COUNTS: usize = 1024;
 
+/// How many rows of each table this node has changed since its last sample.
 #[derive(Default)]
 pub struct WriteCounts(Mutex<State>);
 
@@ -51,6 +52,7 @@ struct Counts {
 }
 
 /// The tables that should be sampled now.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Due {
     pub tables: Vec<TableName>,
     /// Whether the sampling task must end, because no table waits.

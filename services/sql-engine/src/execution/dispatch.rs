@@ -2,16 +2,15 @@
 
 use super::prepared;
 use super::programs::{call, conditions};
-use crate::information_schema::digests;
 use crate::load::Load;
 use crate::results::{Done, ResultSink};
 use crate::session::templates::Taken;
 use crate::session::{PREPARED_MAX, Prepared, Session, locks, transactions};
-use crate::statements::{accounts, lock_tables, roles, set, show, xa};
+use crate::statements::{lock_tables, set, xa};
 use crate::syntax::definition::Definition;
 use crate::syntax::show::{Show, Subject};
 use crate::syntax::{Control, Statement};
-use crate::{access, binlog, checksum, ddl, forward, maintenance, query, syntax};
+use crate::{access, binlog, checksum, forward, query, syntax};
 use futures_util::future::BoxFuture;
 use sql_query::Outcome;
 use sql_types::{Context, Error, Result, Value};
@@ -133,20 +132,16 @@ fn run_rare<'a>(
         transactions::check_access_mode(session, statement).await?;
         match statement {
             Statement::Nothing | Statement::Query(_) | Statement::Transaction(_) => {}
-            Statement::Definition(Definition::Truncate(name))
-                if digests::is_named(session, name) =>
-            {
-                digests::truncate(session, cx).await?;
+            Statement::Definition(_)
+            | Statement::Show(_)
+            | Statement::Transfer(_)
+            | Statement::Maintain(..)
+            | Statement::Replication(_)
+            | Statement::Account(_)
+            | Statement::SetRole(_) => {
+                let administration = session.engine.administration;
+                return administration.run(session, cx, statement, text, sink).await;
             }
-            Statement::Definition(definition) => {
-                let mut outcome = ddl::execute(session, cx, definition, text).await?;
-                session.diagnostics.count(&mut outcome);
-                if let Definition::Program(change) = definition {
-                    accounts::forget_dropped(session, cx, change).await?;
-                }
-                return Ok(Done::Ok(outcome));
-            }
-            Statement::Show(statement) => return show::run(session, cx, statement, sink).await,
             Statement::Call(it) => return Ok(call::run(session, cx, (it, &[]), sink).await?.0),
             Statement::Signal(signal) => {
                 return conditions::signal(session, cx, signal, None).await;
@@ -155,23 +150,9 @@ fn run_rare<'a>(
             Statement::Xa(statement) => return xa::run(session, statement, sink).await,
             // It needs the client's file, so `execution::execute` begins it. It cannot be prepared.
             Statement::Load(_) => return Err(Load::disabled()),
-            Statement::Transfer(step) => {
-                return super::replication::run(session, cx, step, sink).await;
-            }
-            Statement::Maintain(kind, names) => {
-                return maintenance::run(session, cx, kind, names, sink).await;
-            }
-            Statement::Replication(command) => {
-                return crate::statements::replication::run(session, cx, command, sink).await;
-            }
             Statement::Execute { name, variables } => {
                 return execute(session, cx, name, variables, sink).await;
             }
-            Statement::Account(account) => {
-                session.transactions.commit().await?;
-                accounts::execute(session, cx, account).await?;
-            }
-            Statement::SetRole(chosen) => roles::activate(session, cx, chosen)?,
             Statement::Checksum { tables, is_quick } => {
                 return checksum::run(session, cx, tables, *is_quick, sink).await;
             }

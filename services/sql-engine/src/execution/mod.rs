@@ -1,15 +1,14 @@
 //! Takes a statement from its text to its result.
 //!
-//! [`execute`] makes the statement a request of its node, parses it or finds its template, shows it
+//! `execute` makes the statement a request of its node, parses it or finds its template, shows it
 //! in the process list, checks that the session still has its locks, runs it, and records its
 //! warnings and its duration.
 
 mod dispatch;
 mod prepared;
 mod programs;
-pub mod replication;
 
-pub use prepared::prepare;
+pub(crate) use prepared::prepare;
 pub use programs::run_event;
 
 use crate::binlog::gtids;
@@ -25,6 +24,7 @@ use crate::syntax::set::Assignment;
 use crate::syntax::xa::Xa;
 use crate::syntax::{self, Control, Statement};
 use crate::{forward, redaction};
+use futures_util::future::BoxFuture;
 use sql_types::{Context, Result, Value};
 use std::borrow::Cow;
 use std::pin::pin;
@@ -32,7 +32,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// A statement to run.
-pub enum Request<'a> {
+pub(crate) enum Request<'a> {
     Text(&'a [u8]),
     Prepared(&'a mut Prepared, &'a [Value]),
 }
@@ -61,14 +61,14 @@ impl Request<'_> {
 }
 
 /// What [`execute`] returns.
-pub enum Response {
+pub(crate) enum Response {
     Done(Done),
     /// The statement goes on when the client has sent a file.
     NeedsFile(Box<Load>),
 }
 
 /// Runs one statement. The future must not be dropped; killing the session's process ends it early.
-pub async fn execute(
+pub(crate) async fn execute(
     session: &mut Session,
     request: Request<'_>,
     sink: &mut dyn ResultSink,
@@ -146,18 +146,51 @@ async fn run(
     };
     session.work.rows_sent = sink.rows;
     session.end(&cx, &text, started, result.as_ref(), keeps_warnings).await;
-    crate::analyzer::note_changes(session);
+    session.note_changes();
     result.map(Response::Done)
 }
 
 /// Runs one statement for a client that has no files.
-pub async fn collect(session: &mut Session, text: &[u8], collected: &mut Collected) -> Result<()> {
-    match execute(session, Request::Text(text), collected).await? {
-        Response::NeedsFile(load) => load.finish(session, Err(Load::disabled())).await.map(drop)?,
-        Response::Done(Done::Ok(outcome)) => collected.outcome = outcome,
-        Response::Done(Done::Rows) => {}
-    }
-    Ok(())
+pub fn collect<'a>(
+    session: &'a mut Session,
+    text: &'a [u8],
+    collected: &'a mut Collected,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        match execute(session, Request::Text(text), collected).await? {
+            Response::NeedsFile(load) => {
+                load.finish(session, Err(Load::disabled())).await.map(drop)?
+            }
+            Response::Done(Done::Ok(outcome)) => collected.outcome = outcome,
+            Response::Done(Done::Rows) => {}
+        }
+        Ok(())
+    })
+}
+
+/// Runs one statement with values for its parameters, and discards its result.
+pub fn run_with<'a>(
+    session: &'a mut Session,
+    text: &'a [u8],
+    parameters: &'a [Value],
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        let sink = &mut Collected::default();
+        if parameters.is_empty() {
+            return collect(session, text, sink).await;
+        }
+        let (mut prepared, _) = prepare(session, text).await?;
+        execute(session, Request::Prepared(&mut prepared, parameters), sink).await.map(drop)
+    })
+}
+
+/// Runs one query, and hands its rows on as they come.
+pub fn stream<'a>(
+    session: &'a mut Session,
+    query: &'a [u8],
+    sink: &'a mut dyn ResultSink,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move { execute(session, Request::Text(query), sink).await.map(drop) })
 }
 
 /// The template of a text. A statement that goes to a source or into the binlog needs its own tree.

@@ -140,7 +140,7 @@ impl Load {
             Done::Ok(outcome.clone())
         });
         session.end(&cx, &text, started, result.as_ref(), false).await;
-        crate::analyzer::note_changes(session);
+        session.note_changes();
         result.map(|_| outcome)
     }
 

@@ -13,11 +13,12 @@ use sql_store::restore::BUCKET;
 
 /// It has one row once an event has been created. A node that starts reads only that, so a cluster
 /// without events elects no scheduler, and no transaction manager for it.
-pub const EVENTS_BUCKET: Bucket = Bucket::system("_sql_events");
+pub(crate) const EVENTS_BUCKET: Bucket = Bucket::system("_sql_events");
 
 /// How the names of tables begin while `restore --only` fills them.
 pub const STAGED: &str = "_restoring_";
 
+/// The service's rules for a restore.
 pub const RULES: &[Rule] = &[
     Rule::Whole(Whole {
         what: "SQL data",

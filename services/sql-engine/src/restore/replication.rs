@@ -8,11 +8,11 @@ use kit::restore::{Fence, Link};
 use replication::{Identity, changefeed, replica, source};
 use sql_store::restore::{self, is_bookkeeping, rewrite, skip_feed};
 
-pub const REPLICA_BUCKET: Bucket = replica::BUCKET;
-pub const CHANGEFEEDS_BUCKET: Bucket = changefeed::BUCKET;
+pub(crate) const REPLICA_BUCKET: Bucket = replica::BUCKET;
+pub(crate) const CHANGEFEEDS_BUCKET: Bucket = changefeed::BUCKET;
 
 /// The store's fence, after which the binlog goes on under a new identity.
-pub const FENCE: Fence = Fence {
+pub(crate) const FENCE: Fence = Fence {
     raise: |cluster, backup| {
         let mut rows = (restore::FENCE.raise)(cluster, backup)?;
         // The original cluster may have used the positions and GTIDs that follow the backup.
@@ -26,6 +26,6 @@ pub const FENCE: Fence = Fence {
 };
 
 /// Reading `server_uuid` creates the identity.
-pub fn link(key: &[u8]) -> Link {
+pub(crate) fn link(key: &[u8]) -> Link {
     if is_bookkeeping(key, Identity::KEY) { Link::Bookkeeping } else { Link::Linked }
 }

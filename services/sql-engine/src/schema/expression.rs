@@ -97,7 +97,7 @@ pub fn normalize(source: &[u8], table: &Table, cx: &Context) -> Result<String> {
 }
 
 /// Fails if a table's definition would divide with other digits than a new global setting gives.
-pub fn check_division_digits(digits: &Value, table: &Table) -> Result<()> {
+pub(crate) fn check_division_digits(digits: &Value, table: &Table) -> Result<()> {
     let (mut all, cx) = (of_table(table), Context::default());
     if *digits == Value::UInt(DIVISION_DIGITS.into()) || !all.any(|it| divides(it, table, &cx)) {
         return Ok(());
@@ -124,7 +124,7 @@ pub fn inputs<'a>(table: &'a Table, sql: &str) -> impl Iterator<Item = &'a Colum
 }
 
 /// Like [`inputs`], but without those that only a stored column has.
-pub fn inputs_when_read<'a>(
+pub(crate) fn inputs_when_read<'a>(
     table: &'a Table,
     sql: &str,
 ) -> impl Iterator<Item = &'a Column> + use<'a> {

@@ -41,6 +41,7 @@ pub fn create_statement(program: &StoredProgram) -> String {
     format!("CREATE {} {kind} {name}{middle}{body}", definer_clause(&program.definer, mode))
 }
 
+/// The DEFINER clause, as SHOW CREATE writes it.
 pub fn definer_clause(Definer { user, host }: &Definer, mode: SqlMode) -> String {
     format!("DEFINER={}@{}", identifier(user, mode), identifier(host, mode))
 }

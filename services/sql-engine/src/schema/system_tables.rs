@@ -1,7 +1,7 @@
 //! Defines the tables of `information_schema`, `performance_schema`, `sys` and `mysql`.
 
 use super::sys_views::{SYS, VIEWS};
-use super::{columns, draft};
+use super::{empty_table, plain_column};
 use crate::access::INFORMATION_SCHEMA;
 use crate::catalog::{Catalog, Object};
 use sql_query::schema::{Table, TableName};
@@ -9,7 +9,9 @@ use sql_topics::tables::{GROUPS, TOPICS};
 use sql_types::{Collation, Context, Error, Kind, Result, Type};
 use std::sync::{Arc, LazyLock};
 
+/// The name of that database.
 pub const PERFORMANCE_SCHEMA: &str = "performance_schema";
+/// The name of the database with the accounts.
 pub const MYSQL: &str = "mysql";
 
 static MONITORING_TABLES: LazyLock<Vec<Arc<Table>>> = LazyLock::new(|| {
@@ -67,15 +69,16 @@ pub fn table(name: &str) -> Result<Arc<Table>> {
     found.ok_or_else(|| Error::new(1109, format!("Unknown table '{name}' in information_schema")))
 }
 
+/// The tables of `information_schema`.
 pub fn names() -> impl Iterator<Item = &'static str> {
     LAYOUTS.iter().map(|(name, _)| *name)
 }
 
 /// A table of `information_schema`. A column is a short text unless its name has a suffix.
-pub fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc<Table> {
+pub(crate) fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc<Table> {
     let name = TableName { database: INFORMATION_SCHEMA.into(), name: name.into() };
     let collation = Collation::Utf8mb3GeneralCi;
-    let mut table = draft::empty(name, collation, false, &Context::default()).table;
+    let mut table = empty_table(name, collation, false, &Context::default()).table;
     for column in columns {
         let (name, ty) = match column.rsplit_once(':') {
             Some((name, "int")) => (name, Type::bigint()),
@@ -95,7 +98,7 @@ pub fn make_table<'a>(name: &str, columns: impl Iterator<Item = &'a str>) -> Arc
             _ => (column, Type::varchar(1024, collation)),
         };
         let table = Arc::make_mut(&mut table);
-        let column = columns::plain(table, name.into(), ty);
+        let column = plain_column(table, name.into(), ty);
         table.columns.push(column);
     }
     table

@@ -16,23 +16,25 @@ use std::time::Duration;
 /// How often a writer looks whether the rows have been logged.
 const WRITER_POLL: Duration = Duration::from_millis(50);
 
+/// What a session keeps for recording its changes.
 #[derive(Default)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct BinlogState {
-    pub recorder: Recorder,
+    pub(crate) recorder: Recorder,
     /// The text of the running write, if `binlog_format` is `STATEMENT`, with its shape or with
     /// what it depends on that may be different on a replica.
     pub statement: Option<(Bytes, sql_query::narrow::Verdict)>,
     pub variables: ReplicationVariables,
     /// For the tables whose generated columns were checked last.
-    pub generators: Vec<Generator>,
+    pub(crate) generators: Vec<Generator>,
     /// For the tables that were written last.
-    pub analyses: Vec<Arc<Analysis>>,
+    pub(crate) analyses: Vec<Arc<Analysis>>,
     /// The name that the client has given at its login, such as `mysqld`.
-    pub client_program: Bytes,
+    pub(crate) client_program: Bytes,
 }
 
 /// What the expressions of a table's generated columns depend on.
-pub struct Analysis {
+pub(crate) struct Analysis {
     pub table: Arc<Table>,
     /// The positions of the columns that MySQL may compute otherwise.
     pub unlisted: Vec<usize>,
@@ -55,6 +57,7 @@ impl Analysis {
 
 /// What the generated columns of a table need to know about time zones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Zones {
     Offsets,
     /// A MySQL replica computes NULL unless its time zone tables are loaded.
@@ -64,7 +67,7 @@ pub enum Zones {
 }
 
 /// What computes the generated columns of one table.
-pub struct Generator {
+pub(crate) struct Generator {
     pub table: Arc<Table>,
     /// By the name of the time zone for which the expressions are bound.
     pub writers: BTreeMap<String, TableWriter>,
@@ -74,6 +77,7 @@ pub struct Generator {
 
 /// The values of the variables of replication, such as `gtid_executed`, for the running statement.
 #[derive(Default)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum ReplicationVariables {
     #[default]
     Unread,
@@ -92,7 +96,7 @@ pub fn lacks_defaults(catalog: &Catalog, table: &Table) -> bool {
 }
 
 /// Waits until it has them. Logging them needs none of the locks that the session may hold.
-pub async fn await_defaults(session: &mut Session, table: &Table) -> Result<()> {
+pub(crate) async fn await_defaults(session: &mut Session, table: &Table) -> Result<()> {
     let (began, patience) = (tokio::time::Instant::now(), session.variables.metadata_lock_wait());
     session.process.set_state("Waiting for rows to be logged");
     while lacks_defaults(&session.catalog, table) {

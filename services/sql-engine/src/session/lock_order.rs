@@ -22,6 +22,7 @@ pub struct LockOrder {
 }
 
 impl LockOrder {
+    /// Puts names into the order in which they are to be locked.
     pub fn sort<'a>(&self, names: impl Iterator<Item = &'a TableName>) -> Vec<&'a TableName> {
         let mut names = Vec::from_iter(names);
         names.sort_by_key(|name| Reverse(self.moved.iter().position(|it| it == *name)));

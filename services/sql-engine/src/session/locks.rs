@@ -31,6 +31,7 @@ pub const USER_LOCK_PREFIX: &str = "user\0";
 /// Begins the keys that transactions lock in place of their messages. None is ever written.
 const SENDER_PREFIX: &[u8] = b"\0sender/";
 
+/// The locks that outlast a session's transactions.
 #[derive(Default)]
 pub struct Locks {
     /// The transaction that holds the locks of LOCK TABLES, and whether each is for writing.
@@ -42,7 +43,7 @@ pub struct Locks {
     /// A lock that is taken before those two, and so is lost whenever they are.
     sentinel: Option<NamedLock>,
     /// The locks of GET_LOCK, each with the number of times that it was taken.
-    pub named: BTreeMap<String, (NamedLock, u64)>,
+    pub(crate) named: BTreeMap<String, (NamedLock, u64)>,
 }
 
 impl Locks {
@@ -62,12 +63,13 @@ impl Locks {
         }
     }
 
+    /// Whether the manager has released them.
     pub async fn are_lost(&self) -> bool {
         self.check().await.is_err_and(|error| error.code == 1213)
     }
 
     /// Checks the locks before a statement. ROLLBACK needs none.
-    pub async fn check_before(&self, statement: &Statement) -> Result<()> {
+    pub(crate) async fn check_before(&self, statement: &Statement) -> Result<()> {
         match statement {
             Statement::Transaction(Control::End { commit: false, .. }) => Ok(()),
             _ => self.check().await,
@@ -75,10 +77,11 @@ impl Locks {
     }
 
     /// How often the session has taken the locks of GET_LOCK that it holds.
-    pub fn named_count(&self) -> u64 {
+    pub(crate) fn named_count(&self) -> u64 {
         self.named.values().map(|(_, times)| times).sum()
     }
 
+    /// Whether LOCK TABLES is in effect.
     pub fn has_tables(&self) -> bool {
         self.tables.is_some() || self.everything.is_some()
     }
@@ -99,13 +102,13 @@ impl Locks {
     }
 
     /// Fails if the session holds the lock of FLUSH TABLES WITH READ LOCK.
-    pub fn check_not_frozen(&self) -> Result<()> {
+    pub(crate) fn check_not_frozen(&self) -> Result<()> {
         let message = "Can't execute the query because you have a conflicting read lock";
         if self.everything.is_some() { Err(Error::new(1223, message)) } else { Ok(()) }
     }
 
     /// Releases the locks of LOCK TABLES.
-    pub async fn unlock_named_tables(&mut self) {
+    pub(crate) async fn unlock_named_tables(&mut self) {
         if let Some(txn) = self.unmark.take() {
             // If this fails, the marks stay until the tables are locked again.
             let _ = txn.commit().await;
@@ -115,7 +118,7 @@ impl Locks {
         }
     }
 
-    pub async fn unlock_tables(&mut self) {
+    pub(crate) async fn unlock_tables(&mut self) {
         self.unlock_named_tables().await;
         self.sentinel = None;
         if let Some(txn) = self.everything.take() {
@@ -124,7 +127,7 @@ impl Locks {
     }
 
     /// Releases the locks of GET_LOCK, and returns how often they were taken.
-    pub async fn release_all(&mut self) -> u64 {
+    pub(crate) async fn release_all(&mut self) -> u64 {
         let mut count = 0;
         while let Some((_, (lock, times))) = self.named.pop_first() {
             lock.release().await;
@@ -135,7 +138,7 @@ impl Locks {
 }
 
 /// Takes the locks of LOCK TABLES. The map says whether each table is locked for writing.
-pub async fn lock_tables(
+pub(crate) async fn lock_tables(
     session: &mut Session,
     tables: BTreeMap<TableName, bool>,
     order: &mut LockOrder,
@@ -167,14 +170,14 @@ pub async fn lock_tables(
 }
 
 /// Whether a transaction's snapshot has the mark of LOCK TABLES ... WRITE on one of the tables.
-pub async fn any_is_marked(txn: &Transaction, tables: &[&TableName]) -> Result<bool> {
+pub(crate) async fn any_is_marked(txn: &Transaction, tables: &[&TableName]) -> Result<bool> {
     let keys: Vec<Bytes> = tables.iter().map(|name| mark_key(name)).collect();
     let marks = txn.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
     Ok(marks.iter().any(Option::is_some))
 }
 
 /// FLUSH TABLES WITH READ LOCK.
-pub async fn lock_all(session: &mut Session) -> Result<()> {
+pub(crate) async fn lock_all(session: &mut Session) -> Result<()> {
     session.access.require_on_server(&access::RELOAD)?;
     session.transactions.commit().await?;
     // mysqldump reads the GTIDs under this lock, when the identity could not be created.
@@ -189,7 +192,7 @@ pub async fn lock_all(session: &mut Session) -> Result<()> {
 }
 
 /// Lets a writer of a table wait for a READ lock on it as long as for a metadata lock.
-pub fn expect_readers(session: &Session, txn: &Transaction, table: &TableName) {
+pub(crate) fn expect_readers(session: &Session, txn: &Transaction, table: &TableName) {
     let names = [reader_lock(table), Bytes::from_static(ALL_READ_LOCK)];
     txn.set_timeout_while_held(names, session.variables.metadata_lock_wait());
 }
@@ -202,7 +205,7 @@ fn reader_lock(table: &TableName) -> Bytes {
 /// Call this before a transaction sends a message. FLUSH TABLES WITH READ LOCK stops writers through
 /// the locks of their keys, and a message has none. So a transaction that has written nothing yet
 /// locks a key that no other has.
-pub async fn lock_sender(session: &Session, txn: &Transaction) -> Result<()> {
+pub(crate) async fn lock_sender(session: &Session, txn: &Transaction) -> Result<()> {
     if txn.has_writes() {
         return Ok(());
     }
@@ -212,7 +215,7 @@ pub async fn lock_sender(session: &Session, txn: &Transaction) -> Result<()> {
     session.process.interruptible(locked).await?.map(drop).map_err(store_error)
 }
 
-pub async fn unlock_tables(session: &mut Session) -> Result<()> {
+pub(crate) async fn unlock_tables(session: &mut Session) -> Result<()> {
     if session.locks.tables.is_some() {
         session.transactions.commit().await?;
     }

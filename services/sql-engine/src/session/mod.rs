@@ -19,15 +19,15 @@
 pub mod binlog;
 pub mod lock_order;
 pub mod locks;
-pub mod memory;
+pub(crate) mod memory;
 mod plans;
-pub mod programs;
+pub(crate) mod programs;
 pub mod replication;
 mod tables;
-pub mod templates;
-pub mod transactions;
-pub mod work;
-pub mod xa;
+pub(crate) mod templates;
+pub(crate) mod transactions;
+pub(crate) mod work;
+pub(crate) mod xa;
 
 pub use locks::WRITERS_LOCK;
 pub use plans::{CachedPlan, Dependencies, PREPARED_MAX, Prepared};
@@ -47,13 +47,15 @@ use crate::syntax::cursor::Name;
 use crate::variables::Variables;
 use kit::Caller;
 use kit::resources::Client;
-use sql_query::schema::{Authors, TableName};
+use sql_query::schema::{Authors, Statistics, TableName};
 use sql_query::{Plan, Statement};
 use sql_types::{Context, Error, Result, Value};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
+/// One client's state.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Session {
     pub engine: Arc<Engine>,
     pub process: Arc<Process>,
@@ -145,7 +147,7 @@ impl Session {
     }
 
     /// A new session of the same connection, user, active roles and database.
-    pub async fn successor(&self) -> Result<Session> {
+    pub(crate) async fn successor(&self) -> Result<Session> {
         let (caller, user) = (self.access.caller().cloned(), self.access.login_name().to_owned());
         let mut next = Session::open(
             Arc::clone(&self.engine),
@@ -175,6 +177,24 @@ impl Session {
         self.transactions.rollback().await;
         self.locks.unlock_tables().await;
         self.locks.release_all().await;
+    }
+
+    /// Counts the rows that it has changed, once their transaction has ended.
+    pub fn note_changes(&mut self) {
+        if self.transactions.changes.0.is_empty() || self.transactions.open().is_some() {
+            return;
+        }
+        let (engine, catalog) = (&self.engine, self.engine.catalog.current());
+        for it in self.transactions.changes.0.drain(..) {
+            if engine.write_counts.add(&catalog, &it.table, it.rows, it.growth) {
+                engine.administration.analyze(engine);
+            }
+        }
+    }
+
+    /// The statistics of a table, which are all zero if nothing is known.
+    pub fn statistics_of(&self, stored: &StoredTable) -> Statistics {
+        self.engine.write_counts.current(stored, self.transactions.changes.growth_of(&stored.table))
     }
 
     /// Raises a counter of SHOW STATUS, for the session and for its node.
@@ -231,7 +251,7 @@ impl Session {
     }
 
     /// Frees what a client's or a procedure's statement has left behind.
-    pub async fn clean_up(&mut self, result: Result<&Done, &Error>) {
+    pub(crate) async fn clean_up(&mut self, result: Result<&Done, &Error>) {
         self.programs.written = None;
         if result.is_err_and(Error::is_deadlock) {
             Box::pin(self.abort()).await;
@@ -244,7 +264,7 @@ impl Session {
     }
 
     /// Charges for what the session keeps until its next statement, and closes it if that is too much.
-    pub async fn keep_memory(&mut self) -> Result<()> {
+    pub(crate) async fn keep_memory(&mut self) -> Result<()> {
         let written_bytes = self.transactions.open().map_or(0, |txn| txn.kept_bytes());
         self.memory.keep(&self.user_variables, written_bytes).await.map_err(|why| {
             self.process.kill(false);
@@ -253,7 +273,7 @@ impl Session {
     }
 
     /// Answers a ping. Programs use it to make sure that they still have their session's locks.
-    pub async fn ping(&mut self) -> Result<()> {
+    pub(crate) async fn ping(&mut self) -> Result<()> {
         let result = self.locks.check().await;
         if result.as_ref().is_err_and(|error| error.code == 1213) {
             self.abort().await;
@@ -299,7 +319,7 @@ impl Session {
         Ok(is_stale)
     }
 
-    pub async fn use_database(&mut self, name: &str) -> Result<()> {
+    pub(crate) async fn use_database(&mut self, name: &str) -> Result<()> {
         self.refresh().await?;
         let name = canonical(name);
         if !self.sees_database(&self.catalog, &name) {
@@ -345,10 +365,12 @@ impl Session {
             })
     }
 
+    /// The named database, or else the current one.
     pub fn database_or_current(&self, name: Option<&str>) -> Result<String> {
         name.or(self.database.as_deref()).map(canonical).ok_or_else(Error::no_database)
     }
 
+    /// Completes a name with the current database.
     pub fn resolve(&self, name: &Name) -> Result<TableName> {
         let database = self.database_or_current(name.database.as_deref())?;
         Ok(TableName { database, name: name.name.clone() })

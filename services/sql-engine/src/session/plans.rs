@@ -31,18 +31,20 @@ pub struct Plans {
 pub struct Dependencies {
     /// Each with the definer of the view that needs it, if there is one.
     pub privileges: Vec<(Privilege, TableName, Option<String>)>,
-    pub read_catalog: bool,
-    pub read_variables: bool,
+    pub(crate) read_catalog: bool,
+    pub(crate) read_variables: bool,
     /// The topics, each with the kind of the table that it has got.
     pub topics: Vec<(String, Option<TableKind>)>,
 }
 
+/// A prepared statement.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Prepared {
     pub text: Vec<u8>,
     pub shape: std::sync::Arc<crate::digests::Shape>,
     pub statement: Statement,
     /// The places of the parameters in the text.
-    pub placeholders: Vec<Range<usize>>,
+    pub(crate) placeholders: Vec<Range<usize>>,
     /// The default database when it was prepared, which it keeps.
     pub database: Option<String>,
     /// The `sql_mode` then, which decides how its text is read.
@@ -50,7 +52,7 @@ pub struct Prepared {
     /// Who has written its text. A program with more rights may be the one that executes it.
     pub authors: Authors,
     pub plan: Option<CachedPlan>,
-    pub _charge: Charge,
+    pub(crate) _charge: Charge,
 }
 
 /// The modes that change what a text means.
@@ -63,19 +65,25 @@ const SYNTAX_MODES: u64 = SqlMode::REAL_AS_FLOAT.0
     | SqlMode::HIGH_NOT_PRECEDENCE.0;
 
 /// A plan with what it was made for.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct CachedPlan {
     pub plan: Plan,
     /// The catalog's version and the session's epoch, or `None` if the plan is good for one run.
-    pub valid_for: Option<(u64, u64)>,
+    pub(crate) valid_for: Option<(u64, u64)>,
     pub privileges: Vec<(Privilege, TableName, Option<String>)>,
-    pub read_catalog: bool,
+    pub(crate) read_catalog: bool,
     /// For each of its tables, how often it had doubled its size. It is empty if that does not matter.
     pub sizes: Vec<u32>,
 }
 
 impl Dependencies {
     /// Notes a privilege, unless it has been asked for before.
-    pub fn add_privilege(&mut self, it: Privilege, table: &TableName, definer: Option<&str>) {
+    pub(crate) fn add_privilege(
+        &mut self,
+        it: Privilege,
+        table: &TableName,
+        definer: Option<&str>,
+    ) {
         let mut recent = self.privileges.iter().rev().take(RECENT_PRIVILEGES);
         if !recent.any(|known| (known.0, &known.1, known.2.as_deref()) == (it, table, definer)) {
             self.privileges.push((it, table.clone(), definer.map(str::to_owned)));
@@ -95,25 +103,26 @@ impl Plans {
 }
 
 impl Prepared {
+    /// How many placeholders it has.
     pub fn parameter_count(&self) -> usize {
         self.placeholders.len()
     }
 
     /// The mode in which it runs while the session has `current`.
-    pub fn mode_under(&self, current: SqlMode) -> SqlMode {
+    pub(crate) fn mode_under(&self, current: SqlMode) -> SqlMode {
         Prepared::with_syntax_of(self.mode, current)
     }
 
     /// The same for any text that was read under `parsed`, such as a statement of a program.
-    pub fn with_syntax_of(parsed: SqlMode, current: SqlMode) -> SqlMode {
+    pub(crate) fn with_syntax_of(parsed: SqlMode, current: SqlMode) -> SqlMode {
         SqlMode(current.0 & !SYNTAX_MODES | parsed.0 & SYNTAX_MODES)
     }
 
-    pub fn unknown(name: &str, command: &str) -> Error {
+    pub(crate) fn unknown(name: &str, command: &str) -> Error {
         Error::new(1243, format!("Unknown prepared statement handler ({name}) given to {command}"))
     }
 
-    pub fn too_many() -> Error {
+    pub(crate) fn too_many() -> Error {
         let message =
             format!("Can't create more than {PREPARED_MAX} prepared statements in a session");
         Error::new(1461, message)

@@ -31,7 +31,7 @@ pub struct Transactions {
     pub next_isolation: Option<Isolation>,
     pub next_read_only: Option<bool>,
     /// Set once the session has forwarded a statement to the replica's source.
-    pub link: Option<Box<Link>>,
+    pub(crate) link: Option<Box<Link>>,
     /// Set while a stored function or a trigger runs.
     pub nested: Option<Nested>,
     /// The error with which a function or a trigger has just failed, between two rows.
@@ -81,13 +81,14 @@ pub struct Nested {
 }
 
 /// The part of a transaction that one statement is.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Scope {
     pub txn: Transaction,
-    pub read_only: bool,
+    pub(crate) read_only: bool,
     /// Whether the statement calls stored functions, which may write.
     pub calls_functions: bool,
     /// Whether its metadata locks travel with its first request.
-    pub defers_locks: bool,
+    pub(crate) defers_locks: bool,
     /// Where the statement began, unless it is a transaction by itself.
     savepoint: Option<Savepoint>,
 }

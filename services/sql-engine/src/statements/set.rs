@@ -20,7 +20,11 @@ struct Values {
     system: Vec<(Scope, &'static str, Value)>,
 }
 
-pub async fn assign(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<()> {
+pub(crate) async fn assign(
+    session: &mut Session,
+    cx: &mut Context,
+    all: &[Assignment],
+) -> Result<()> {
     session.transactions.begin_parts();
     let values = compute(session, cx, all).await;
     let Values { users, system } = session.transactions.end_parts(values).await?;
@@ -209,6 +213,7 @@ fn companion(scope: Scope, name: &str, value: &Value) -> Result<Option<(&'static
     })
 }
 
+/// Stores the global values of variables in the catalog.
 pub async fn store_globals(
     session: &mut Session,
     values: Vec<(&'static str, Value)>,

@@ -127,7 +127,7 @@ pub enum Target {
     Routine(Kind, Option<String>, String),
 }
 
-pub fn user(cursor: &mut Cursor) -> Result<User> {
+pub(crate) fn user(cursor: &mut Cursor) -> Result<User> {
     let is_call = cursor.sees("USER") && cursor.peek_at(1) == &Token::LParen;
     if cursor.take("CURRENT_USER") || (is_call && cursor.take("USER")) {
         if cursor.take_token(&Token::LParen) {
@@ -139,14 +139,14 @@ pub fn user(cursor: &mut Cursor) -> Result<User> {
 }
 
 /// Reads what follows CREATE USER.
-pub fn create(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn create(cursor: &mut Cursor) -> Result<Account> {
     let if_not_exists = cursor.take("IF NOT EXISTS");
     let users = cursor.list(identified)?;
     Ok(Account::Create { users, if_not_exists, options: options(cursor)? })
 }
 
 /// Reads what follows CREATE ROLE.
-pub fn create_role(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn create_role(cursor: &mut Cursor) -> Result<Account> {
     let if_not_exists = cursor.take("IF NOT EXISTS");
     let users = cursor.list(|it| {
         Ok(Identified { user: user(it)?, password: None, replaced: None, second: None })
@@ -156,7 +156,7 @@ pub fn create_role(cursor: &mut Cursor) -> Result<Account> {
 }
 
 /// Reads what follows ALTER USER.
-pub fn alter(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn alter(cursor: &mut Cursor) -> Result<Account> {
     let if_exists = cursor.take("IF EXISTS");
     let users = cursor.list(|cursor| {
         let named = identified(cursor)?;
@@ -170,19 +170,19 @@ pub fn alter(cursor: &mut Cursor) -> Result<Account> {
 }
 
 /// Reads what follows DROP USER or DROP ROLE.
-pub fn drop(cursor: &mut Cursor, are_roles: bool) -> Result<Account> {
+pub(crate) fn drop(cursor: &mut Cursor, are_roles: bool) -> Result<Account> {
     let if_exists = cursor.take("IF EXISTS");
     Ok(Account::Drop { users: cursor.list(user)?, if_exists, are_roles })
 }
 
 /// Reads what follows RENAME USER.
-pub fn rename(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn rename(cursor: &mut Cursor) -> Result<Account> {
     let pair = |it: &mut Cursor| Ok((user(it)?, it.expect("TO").and_then(|()| user(it))?));
     cursor.list(pair).map(Account::Rename)
 }
 
 /// Reads what follows SET PASSWORD.
-pub fn set_password(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn set_password(cursor: &mut Cursor) -> Result<Account> {
     let user = if cursor.take("FOR") { user(cursor)? } else { User::CURRENT };
     cursor.expect_token(&Token::Eq)?;
     let password = Some(Password::Given(cursor.bytes()?));
@@ -192,7 +192,7 @@ pub fn set_password(cursor: &mut Cursor) -> Result<Account> {
 }
 
 /// Reads what follows SET ROLE.
-pub fn active_roles(cursor: &mut Cursor) -> Result<Roles> {
+pub(crate) fn active_roles(cursor: &mut Cursor) -> Result<Roles> {
     Ok(match cursor.take_any(&["DEFAULT", "ALL EXCEPT"]) {
         Some("DEFAULT") => Roles::Default,
         Some(_) => Roles::AllExcept(cursor.list(user)?),
@@ -201,20 +201,20 @@ pub fn active_roles(cursor: &mut Cursor) -> Result<Roles> {
 }
 
 /// Reads what follows SET DEFAULT ROLE.
-pub fn default_roles(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn default_roles(cursor: &mut Cursor) -> Result<Account> {
     let roles = roles(cursor)?;
     cursor.expect("TO")?;
     Ok(Account::DefaultRoles { roles, users: cursor.list(user)? })
 }
 
 /// Whether what follows GRANT or REVOKE is a list of roles.
-pub fn names_roles(cursor: &Cursor) -> bool {
+pub(crate) fn names_roles(cursor: &Cursor) -> bool {
     let mut ahead = cursor.clone();
     !cursor.sees("ALL") && ahead.list(user).is_ok() && (ahead.sees("TO") || ahead.sees("FROM"))
 }
 
 /// Reads that list and what follows it in a GRANT.
-pub fn grant_roles(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn grant_roles(cursor: &mut Cursor) -> Result<Account> {
     let roles = cursor.list(user)?;
     cursor.expect("TO")?;
     let users = cursor.list(user)?;
@@ -222,7 +222,7 @@ pub fn grant_roles(cursor: &mut Cursor) -> Result<Account> {
 }
 
 /// Reads what follows REVOKE.
-pub fn revoke(cursor: &mut Cursor) -> Result<Account> {
+pub(crate) fn revoke(cursor: &mut Cursor) -> Result<Account> {
     let of_grants = cursor.take("IF EXISTS");
     let tolerance =
         |cursor: &mut Cursor| Tolerance { of_grants, of_users: cursor.take("IGNORE UNKNOWN USER") };
@@ -236,7 +236,7 @@ pub fn revoke(cursor: &mut Cursor) -> Result<Account> {
 }
 
 /// Reads what follows GRANT, whose `preposition` is TO, or REVOKE, whose is FROM.
-pub fn grant(cursor: &mut Cursor, preposition: &str) -> Result<Grant> {
+pub(crate) fn grant(cursor: &mut Cursor, preposition: &str) -> Result<Grant> {
     let privileges = cursor.list(privilege)?;
     let target = if cursor.take("ON") {
         target(cursor)?

@@ -131,19 +131,19 @@ impl IndexSpec {
 }
 
 /// Reads `CONSTRAINT [name]`, if it comes next.
-pub fn constraint_name(cursor: &mut Cursor) -> Result<Option<String>> {
+pub(crate) fn constraint_name(cursor: &mut Cursor) -> Result<Option<String>> {
     if cursor.take("CONSTRAINT") { optional_name(cursor) } else { Ok(None) }
 }
 
 /// Reads what follows CHECK.
-pub fn check(cursor: &mut Cursor, name: Option<String>) -> Result<Change> {
+pub(crate) fn check(cursor: &mut Cursor, name: Option<String>) -> Result<Change> {
     let expression = cursor.parenthesized()?;
     let enforced = cursor.take_any(&["ENFORCED", "NOT ENFORCED"]) != Some("NOT ENFORCED");
     Ok(Change::AddCheck { name, expression, enforced })
 }
 
 /// Reads the REFERENCES clause of a foreign key.
-pub fn references(
+pub(crate) fn references(
     cursor: &mut Cursor,
     name: Option<String>,
     index_name: Option<String>,
@@ -169,6 +169,6 @@ pub fn references(
     Ok(ForeignKeySpec { name, index_name, columns, parent, parent_columns, on_delete, on_update })
 }
 
-pub fn optional_name(cursor: &mut Cursor) -> Result<Option<String>> {
+pub(crate) fn optional_name(cursor: &mut Cursor) -> Result<Option<String>> {
     cursor.sees_identifier().then(|| cursor.identifier()).transpose()
 }

@@ -157,7 +157,7 @@ const SPATIAL_TYPES: &[&str] = &[
 ];
 
 /// Reads the type of a column.
-pub fn data_type(cursor: &mut Cursor, mode: SqlMode) -> Result<TypeSpec> {
+pub(crate) fn data_type(cursor: &mut Cursor, mode: SqlMode) -> Result<TypeSpec> {
     if let Some(name) = cursor.take_any(SPATIAL_TYPES) {
         return Ok(TypeSpec { geometry: Geometry::from_name(name), ..TypeSpec::default() });
     }

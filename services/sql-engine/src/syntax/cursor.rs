@@ -42,7 +42,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The token that is `ahead` places after the next one.
-    pub fn peek_at(&self, ahead: usize) -> &'a Token {
+    pub(crate) fn peek_at(&self, ahead: usize) -> &'a Token {
         self.tokens.get(self.at + ahead).map_or(&Token::EOF, |token| &token.token)
     }
 
@@ -60,12 +60,12 @@ impl<'a> Cursor<'a> {
     }
 
     /// The text from an earlier position up to here, without comments.
-    pub fn text_since(&self, start: &Cursor) -> Vec<u8> {
+    pub(crate) fn text_since(&self, start: &Cursor) -> Vec<u8> {
         self.text(start.at, self.at)
     }
 
     /// The space and the comments between the last token and the next.
-    pub fn gap(&self) -> &'a [u8] {
+    pub(crate) fn gap(&self) -> &'a [u8] {
         let start = self.tokens[..self.at].last().map_or(0, |it| byte_range(it).end);
         let end = self.tokens.get(self.at).map_or(start, |it| byte_range(it).start);
         &self.source[start..end]
@@ -80,7 +80,7 @@ impl<'a> Cursor<'a> {
         syntax_error(self.source, offset)
     }
 
-    pub fn expect_end(&self) -> Result<()> {
+    pub(crate) fn expect_end(&self) -> Result<()> {
         if self.is_done() { Ok(()) } else { Err(self.error()) }
     }
 
@@ -114,11 +114,11 @@ impl<'a> Cursor<'a> {
         if self.take(keywords) { Ok(()) } else { Err(self.error()) }
     }
 
-    pub fn expect_any(&mut self, alternatives: &[&'static str]) -> Result<&'static str> {
+    pub(crate) fn expect_any(&mut self, alternatives: &[&'static str]) -> Result<&'static str> {
         self.take_any(alternatives).ok_or_else(|| self.error())
     }
 
-    pub fn take_token(&mut self, token: &Token) -> bool {
+    pub(crate) fn take_token(&mut self, token: &Token) -> bool {
         let found = self.peek() == token;
         if found {
             self.advance();
@@ -126,18 +126,18 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    pub fn expect_token(&mut self, token: &Token) -> Result<()> {
+    pub(crate) fn expect_token(&mut self, token: &Token) -> Result<()> {
         if self.take_token(token) { Ok(()) } else { Err(self.error()) }
     }
 
     /// Skips the optional `=` between an option and its value.
-    pub fn skip_equals(&mut self) -> &mut Self {
+    pub(crate) fn skip_equals(&mut self) -> &mut Self {
         self.take_token(&Token::Eq);
         self
     }
 
     /// Whether a name comes next: a word in backticks, or one that is not reserved.
-    pub fn sees_identifier(&self) -> bool {
+    pub(crate) fn sees_identifier(&self) -> bool {
         match self.peek() {
             Token::Word(word) => match word.quote_style {
                 None => !is_reserved(&word.value),
@@ -147,7 +147,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    pub fn identifier(&mut self) -> Result<String> {
+    pub(crate) fn identifier(&mut self) -> Result<String> {
         if self.sees_identifier() { self.word() } else { Err(self.error()) }
     }
 
@@ -168,12 +168,12 @@ impl<'a> Cursor<'a> {
     }
 
     /// The name of a character set, an engine or a user, which may be written as a string.
-    pub fn word_or_string(&mut self) -> Result<String> {
+    pub(crate) fn word_or_string(&mut self) -> Result<String> {
         if self.sees_string() { self.string() } else { self.word() }
     }
 
     /// The name after `@` (for `'@'`) or after `@@` (for `'$'`), if that comes next.
-    pub fn take_variable(&mut self, marker: char) -> Option<String> {
+    pub(crate) fn take_variable(&mut self, marker: char) -> Option<String> {
         let Token::Word(word) = self.peek() else { return None };
         (word.quote_style == Some(marker)).then(|| {
             self.advance();
@@ -190,7 +190,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The name of a table that may be a topic's, and so longer than an identifier.
-    pub fn long_name(&mut self) -> Result<Name> {
+    pub(crate) fn long_name(&mut self) -> Result<Name> {
         let first =
             if self.sees_identifier() { self.long_word()? } else { return Err(self.error()) };
         if !self.take_token(&Token::Period) {
@@ -217,7 +217,7 @@ impl<'a> Cursor<'a> {
         Ok(bytes)
     }
 
-    pub fn string(&mut self) -> Result<String> {
+    pub(crate) fn string(&mut self) -> Result<String> {
         Ok(String::from_utf8_lossy(&self.bytes()?).into_owned())
     }
 
@@ -268,7 +268,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// A [`list`](Self::list) in parentheses.
-    pub fn group<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(crate) fn group<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         self.expect_token(&Token::LParen)?;
         let items = self.list(item)?;
         self.expect_token(&Token::RParen)?;
@@ -292,7 +292,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The text of an expression in parentheses, without them.
-    pub fn parenthesized(&mut self) -> Result<Vec<u8>> {
+    pub(crate) fn parenthesized(&mut self) -> Result<Vec<u8>> {
         self.expect_token(&Token::LParen)?;
         let text = self.expression()?;
         self.expect_token(&Token::RParen)?;
@@ -306,7 +306,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The same without these keywords at the end, if the statement ends with them.
-    pub fn rest_before(&mut self, keywords: &str) -> Option<Vec<u8>> {
+    pub(crate) fn rest_before(&mut self, keywords: &str) -> Option<Vec<u8>> {
         let end = self.tokens.len().checked_sub(keywords.split(' ').count())?;
         (self.at <= end && self.ends_with(keywords)).then(|| {
             let start = std::mem::replace(&mut self.at, self.tokens.len());
@@ -334,7 +334,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// The word that a token is, unless it has quotes.
-pub fn bare_word(token: &Token) -> Option<&str> {
+pub(crate) fn bare_word(token: &Token) -> Option<&str> {
     match token {
         Token::Word(word) if word.quote_style.is_none() => Some(&word.value),
         _ => None,

@@ -58,7 +58,7 @@ pub enum ExistingView {
 const MISSING: &[&str] = &["TABLESPACE", "SERVER", "INSTANCE"];
 
 /// Reads what follows CREATE.
-pub fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
+pub(crate) fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
     if cursor.take_any(&["DATABASE", "SCHEMA"]).is_some() {
         let (if_not_exists, name) = (cursor.take("IF NOT EXISTS"), cursor.identifier()?);
         let collation = database_options(cursor)?;
@@ -84,7 +84,7 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
 }
 
 /// Reads what follows ALTER.
-pub fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
+pub(crate) fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
     if cursor.take("TABLE") {
         return Ok(Definition::AlterTable(cursor.name()?, table::alter(cursor, mode)?));
     }
@@ -97,7 +97,7 @@ pub fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Definition> {
 }
 
 /// Reads what follows DROP.
-pub fn drop(cursor: &mut Cursor) -> Result<Definition> {
+pub(crate) fn drop(cursor: &mut Cursor) -> Result<Definition> {
     if cursor.take("INDEX") {
         let (name, changes) = table::drop_index(cursor)?;
         return Ok(Definition::AlterTable(name, changes));
@@ -118,7 +118,7 @@ pub fn drop(cursor: &mut Cursor) -> Result<Definition> {
 }
 
 /// Reads what follows RENAME.
-pub fn rename(cursor: &mut Cursor) -> Result<Definition> {
+pub(crate) fn rename(cursor: &mut Cursor) -> Result<Definition> {
     cursor.expect_any(&["TABLE", "TABLES"])?;
     let pair = |cursor: &mut Cursor| {
         let old = cursor.name()?;
@@ -129,7 +129,7 @@ pub fn rename(cursor: &mut Cursor) -> Result<Definition> {
 }
 
 /// Whether the statement drops, if it exists, something that cannot exist here.
-pub fn drops_nothing(cursor: &Cursor) -> bool {
+pub(crate) fn drops_nothing(cursor: &Cursor) -> bool {
     MISSING.iter().any(|kind| cursor.sees(&format!("DROP {kind} IF EXISTS")))
 }
 

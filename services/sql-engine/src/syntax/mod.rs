@@ -9,7 +9,7 @@ pub mod column;
 mod column_definition;
 pub mod cursor;
 pub mod definition;
-pub mod load;
+pub(crate) mod load;
 pub mod program;
 pub mod replication;
 pub mod script;
@@ -17,7 +17,7 @@ pub mod set;
 pub mod show;
 pub mod table;
 pub mod varying;
-pub mod xa;
+pub(crate) mod xa;
 
 use account::Account;
 use cursor::{Cursor, Name};
@@ -103,7 +103,7 @@ pub enum Maintenance {
 }
 
 /// A text without the semicolons and white space at its end.
-pub fn trim(text: &[u8]) -> &[u8] {
+pub(crate) fn trim(text: &[u8]) -> &[u8] {
     let is_filler = |byte: &&u8| byte.is_ascii_whitespace() || **byte == b';';
     &text[..text.len() - text.iter().rev().take_while(is_filler).count()]
 }

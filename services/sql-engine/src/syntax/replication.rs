@@ -73,7 +73,7 @@ pub enum Transfer {
 }
 
 /// Reads a statement if it is one of these.
-pub fn parse(cursor: &mut Cursor) -> Result<Option<Statement>> {
+pub(crate) fn parse(cursor: &mut Cursor) -> Result<Option<Statement>> {
     let statement = match transfer(cursor)? {
         Some(transfer) => Statement::Transfer(transfer),
         None => match command(cursor)? {

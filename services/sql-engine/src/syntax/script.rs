@@ -49,7 +49,7 @@ impl<'a> Script<'a> {
     }
 
     /// The same for a client's text, which may be long. `decode` converts the statement.
-    pub fn next_within(
+    pub(crate) fn next_within(
         &mut self,
         account: &Request,
         (charset, mode): (Charset, SqlMode),

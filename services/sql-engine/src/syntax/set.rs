@@ -29,7 +29,7 @@ pub enum Source {
 }
 
 /// Reads what follows SET.
-pub fn parse(cursor: &mut Cursor) -> Result<Vec<Assignment>> {
+pub(crate) fn parse(cursor: &mut Cursor) -> Result<Vec<Assignment>> {
     if let Some(feature) = cursor.take_any(&["ROLE", "DEFAULT ROLE", "RESOURCE GROUP"]) {
         return Err(Error::unsupported(format!("SET {feature}")));
     }

@@ -65,7 +65,7 @@ const PLUGINS: &str = "Name,Status,Type,Library,License";
 const OPEN_TABLES: &str = "Database,Table,In_use,Name_locked";
 
 /// Reads what follows SHOW.
-pub fn parse(cursor: &mut Cursor) -> Result<Show> {
+pub(crate) fn parse(cursor: &mut Cursor) -> Result<Show> {
     cursor.take("EXTENDED");
     let full = cursor.take("FULL");
     let global = cursor.take_any(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
@@ -79,7 +79,7 @@ pub fn parse(cursor: &mut Cursor) -> Result<Show> {
 }
 
 /// Reads what follows DESCRIBE, if that is a table.
-pub fn describe(cursor: &mut Cursor) -> Result<Show> {
+pub(crate) fn describe(cursor: &mut Cursor) -> Result<Show> {
     let subject = Subject::Columns(cursor.long_name()?);
     let filter = (!cursor.is_done()).then(|| cursor.word_or_string()).transpose()?;
     Ok(Show { subject, full: false, filter: filter.map(Filter::Like) })

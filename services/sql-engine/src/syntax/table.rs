@@ -26,7 +26,7 @@ pub struct CreateTable {
 }
 
 /// Reads what follows CREATE [TEMPORARY] TABLE.
-pub fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Result<CreateTable> {
+pub(crate) fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Result<CreateTable> {
     let if_not_exists = cursor.take("IF NOT EXISTS");
     let name = cursor.name()?;
     let mut table = CreateTable {
@@ -66,7 +66,7 @@ pub fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Result<Cre
 }
 
 /// Reads the clauses of ALTER TABLE.
-pub fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Vec<Change>> {
+pub(crate) fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Vec<Change>> {
     let mut changes = Vec::new();
     let mut ahead = cursor.clone();
     while requirement(&mut ahead, &mut changes)? && ahead.take_token(&Token::Comma) {}
@@ -84,7 +84,7 @@ pub fn alter(cursor: &mut Cursor, mode: SqlMode) -> Result<Vec<Change>> {
 }
 
 /// Reads what follows CREATE [UNIQUE] INDEX.
-pub fn create_index(cursor: &mut Cursor, kind: IndexKind) -> Result<(Name, Vec<Change>)> {
+pub(crate) fn create_index(cursor: &mut Cursor, kind: IndexKind) -> Result<(Name, Vec<Change>)> {
     let name = cursor.identifier()?;
     index_type(cursor)?;
     cursor.expect("ON")?;
@@ -95,7 +95,7 @@ pub fn create_index(cursor: &mut Cursor, kind: IndexKind) -> Result<(Name, Vec<C
 }
 
 /// Reads what follows DROP INDEX.
-pub fn drop_index(cursor: &mut Cursor) -> Result<(Name, Vec<Change>)> {
+pub(crate) fn drop_index(cursor: &mut Cursor) -> Result<(Name, Vec<Change>)> {
     let mut changes = vec![Change::DropIndex(cursor.identifier()?)];
     cursor.expect("ON")?;
     let table = cursor.name()?;

@@ -35,12 +35,12 @@ const WITHOUT_ARGUMENTS: &[&str] = &[
 ];
 
 /// Whether a function is one of these.
-pub fn is_varying(name: &str) -> bool {
+pub(crate) fn is_varying(name: &str) -> bool {
     FUNCTIONS.iter().chain(WITHOUT_ARGUMENTS).any(|it| it.eq_ignore_ascii_case(name))
 }
 
 /// Whether tokens begin with a call of a function, whose name may be quoted.
-pub fn is_call(tokens: &[TokenWithSpan], function: &str) -> bool {
+pub(crate) fn is_call(tokens: &[TokenWithSpan], function: &str) -> bool {
     let [name, next, ..] = tokens else { return false };
     next.token == Token::LParen
         && matches!(&name.token, Token::Word(word) if word.value.eq_ignore_ascii_case(function))

@@ -6,7 +6,7 @@ use sql_types::Collation;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Whether a client with this address is at `host`.
-pub fn matches(host: &str, address: IpAddr) -> bool {
+pub(crate) fn matches(host: &str, address: IpAddr) -> bool {
     let address = address.to_canonical();
     if let Some((first, mask)) = network(host) {
         return matches!(address, IpAddr::V4(own) if own.to_bits() & mask == first);
@@ -24,7 +24,7 @@ pub fn matches(host: &str, address: IpAddr) -> bool {
 }
 
 /// Orders the hosts that match one address. The greatest is chosen.
-pub fn narrowness(host: &str) -> (u8, usize) {
+pub(crate) fn narrowness(host: &str) -> (u8, usize) {
     match (network(host), host.find(['%', '_'])) {
         (Some((_, mask)), _) => (1, mask.count_ones() as usize),
         (None, Some(literal)) => (0, 256 * literal + host.len()),

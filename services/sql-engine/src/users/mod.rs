@@ -42,6 +42,7 @@ pub const LOCKED: &str = "mysql:account:locked";
 pub const IS_ROLE: &str = "mysql:account:role";
 pub const RETAINED: &str = "mysql:password:retained";
 pub const COPIED_FROM: &str = "mysql:copiedfrom:";
+/// The host of an account that may connect from anywhere.
 pub const ANY_HOST: &str = "%";
 
 /// Stands for every password in SHOW CREATE USER and `mysql.user`. MySQL takes it for a hash that
@@ -50,15 +51,17 @@ pub const HIDDEN_PASSWORD: &str =
     "$A$005$THISISACOMBINATIONOFINVALIDSALTANDPASSWORDTHATMUSTNEVERBRBEUSED";
 
 /// A change through another protocol takes effect this much later.
-const KEPT_FOR: Duration = Duration::from_millis(100);
+pub const KEPT_FOR: Duration = Duration::from_millis(100);
 
 /// A node's view of the accounts.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Users {
     pub context: Context,
     latest: Mutex<Option<(Instant, Arc<Directory>)>>,
 }
 
 /// All accounts at one instant.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Directory {
     /// By the names of their users.
     accounts: BTreeMap<String, Account>,
@@ -66,6 +69,7 @@ pub struct Directory {
 }
 
 /// One account or role.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Account {
     pub user: kit::User,
     pub name: String,
@@ -79,6 +83,7 @@ pub struct Account {
 }
 
 impl Users {
+    /// It reads no user until it is asked.
     pub fn new(context: &Context) -> Arc<Users> {
         Arc::new(Users { context: context.clone(), latest: Mutex::default() })
     }
@@ -140,6 +145,7 @@ impl Users {
 }
 
 impl Directory {
+    /// All accounts.
     pub fn all(&self) -> impl Iterator<Item = &Account> {
         self.accounts.values()
     }
@@ -162,7 +168,7 @@ impl Directory {
     }
 
     /// The account that a client gets: of those with its name, the one with the narrowest host.
-    pub fn for_login(&self, name: &str, address: Option<IpAddr>) -> Option<&Account> {
+    pub(crate) fn for_login(&self, name: &str, address: Option<IpAddr>) -> Option<&Account> {
         let fitting = self.named(name).filter(|it| it.is_for(address));
         fitting.max_by_key(|it| hosts::narrowness(&it.host))
     }
@@ -226,12 +232,13 @@ impl Account {
         rules.find_map(|rule| rule.strip_prefix("quota:connections:")?.parse().ok()).unwrap_or(0)
     }
 
+    /// Whether ACCOUNT LOCK is in effect.
     pub fn is_locked(&self) -> bool {
         self.has(LOCKED) || !self.user.enabled
     }
 
     /// Why a connection is not one from which the account may use SQL.
-    pub fn objection(&self, connection: &Connection) -> Option<&'static str> {
+    pub(crate) fn objection(&self, connection: &Connection) -> Option<&'static str> {
         if !self.is_for(connection.client_ip()) {
             return Some(match connection.is_address_known {
                 true => "the account is for another host",
@@ -293,18 +300,4 @@ pub fn own_connection(address: SocketAddr) -> Connection {
         tls: false,
         client: <_>::default(),
     }
-}
-
-#[cfg(test)]
-#[tokio::test(start_paused = true)]
-async fn logins_share_a_reading_until_it_is_old_or_lacks_their_user() {
-    let cluster = kit::testing::Cluster::new(1);
-    let users = Users::new(&cluster.context(&crate::SERVICE, 1));
-    let first = users.recent_for("default");
-    assert!(["default", "nobody"].iter().all(|it| Arc::ptr_eq(&first, &users.recent_for(it))));
-    cluster.users().add("new", "secret", &[]);
-    assert!(users.recent_for("new").get("new").is_some());
-    cluster.users().add("new", "secret", &[LOCKED]);
-    tokio::time::sleep(KEPT_FOR).await;
-    assert!(users.recent_for("new").get("new").is_some_and(Account::is_locked));
 }

@@ -16,7 +16,7 @@ const SERVICE: &str = "sql-accounts";
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Answers the other nodes.
-pub fn serve(users: &Arc<Users>) {
+pub(crate) fn serve(users: &Arc<Users>) {
     let weak = Arc::downgrade(users);
     users.context.peers().named(SERVICE).serve(move |_, user| {
         let users = weak.upgrade();

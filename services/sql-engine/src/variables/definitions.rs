@@ -9,6 +9,8 @@ use sql_types::{
     BlockMode, Charset, Collation, Context, Error, Level, Result, SqlMode, TimeZone, Value,
 };
 
+/// A system variable.
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Definition {
     pub name: &'static str,
     pub scope: VarScope,
@@ -18,6 +20,7 @@ pub struct Definition {
 
 /// Where a variable has a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum VarScope {
     /// In each session, and globally as the default of new sessions.
     Both,
@@ -27,7 +30,9 @@ pub enum VarScope {
     Constant,
 }
 
+/// The values that a variable can take.
 #[derive(Clone, Copy)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub enum Kind {
     Switch,
     /// A switch that can be set only to its default.
@@ -255,13 +260,14 @@ pub const ALL: &[Definition] = &[
     both("xa_detach_on_prepare", Kind::Fixed, "ON"),
 ];
 
+/// The variable with this name.
 pub fn find(name: &str) -> Result<&'static Definition> {
     let found = ALL.binary_search_by_key(&name, |definition| definition.name).map(|at| &ALL[at]);
     found.map_err(|_| Error::new(1193, format!("Unknown system variable '{name}'")))
 }
 
 impl Definition {
-    pub fn default_value(&self) -> Value {
+    pub(crate) fn default_value(&self) -> Value {
         match self.kind {
             Kind::Switch | Kind::Fixed => (self.default == "ON").into(),
             Kind::Number(..) => Value::UInt(self.default.parse().unwrap_or_default()),

@@ -20,31 +20,32 @@ use std::time::Duration;
 
 /// A session's values. Those that statements use are also kept in their parsed form.
 #[derive(Clone, Default)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Variables {
     /// The values that differ from the built-in defaults.
     values: BTreeMap<&'static str, Value>,
-    pub autocommit: bool,
+    pub(crate) autocommit: bool,
     pub isolation: Isolation,
-    pub read_only: bool,
+    pub(crate) read_only: bool,
     /// `sql_log_bin`.
     pub logs_changes: bool,
     /// `underpin_keep_generated`, with which a restore gives stored generated columns their values.
-    pub keeps_generated: bool,
+    pub(crate) keeps_generated: bool,
     /// `underpin_restoring`, with which a restore logs definitions that MySQL would refuse.
     pub is_restoring: bool,
     /// `underpin_authors`, with which a restore gives views and programs their saved authors.
     pub authors: Authors,
     /// Whether `binlog_format` is `STATEMENT`.
-    pub logs_statements: bool,
+    pub(crate) logs_statements: bool,
     pub mode: SqlMode,
     pub collation: Collation,
     /// A collation of the client's character set.
     client: Collation,
     pub settings: Settings,
-    pub execution_time_max: Option<Duration>,
+    pub(crate) execution_time_max: Option<Duration>,
     /// How old the snapshot of a query outside a transaction may be.
-    pub staleness_max: Option<Duration>,
-    pub slow_after: Duration,
+    pub(crate) staleness_max: Option<Duration>,
+    pub(crate) slow_after: Duration,
     zone: TimeZone,
     results: Option<Collation>,
     packet_max: usize,
@@ -59,6 +60,7 @@ pub struct Variables {
 
 /// The settings under which a text is read. A stored program keeps those of its author.
 #[derive(Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Dialect {
     pub mode: SqlMode,
     pub client: Collation,
@@ -92,6 +94,7 @@ impl Variables {
         Ok(variables)
     }
 
+    /// The context of a statement that begins now.
     pub fn context(&self, seed: u64) -> Context {
         let mut cx = Context::new(self.fixed_micros.unwrap_or_else(now_micros), seed);
         (cx.mode, cx.zone, cx.collation) = (self.mode, self.zone.clone(), self.collation);
@@ -101,6 +104,7 @@ impl Variables {
         cx
     }
 
+    /// How values are shown to the client.
     pub fn presentation(&self) -> Presentation {
         Presentation { cx: self.context(0), collation: self.results }
     }
@@ -112,12 +116,12 @@ impl Variables {
     }
 
     /// Converts a name that the client has sent.
-    pub fn decode_name(&self, name: &[u8]) -> String {
+    pub(crate) fn decode_name(&self, name: &[u8]) -> String {
         String::from_utf8_lossy(&self.client_charset().decode(name)).into_owned()
     }
 
     /// SET NAMES, and the collation of a client's handshake.
-    pub fn set_names(&mut self, collation: Collation) {
+    pub(crate) fn set_names(&mut self, collation: Collation) {
         for name in ["character_set_client", "character_set_connection", "character_set_results"] {
             self.values.insert(name, collation.charset().name().into());
         }
@@ -127,15 +131,16 @@ impl Variables {
     }
 
     /// The bytes of a binary client are taken to be in the connection's character set.
-    pub fn client_charset(&self) -> Charset {
+    pub(crate) fn client_charset(&self) -> Charset {
         if self.client == Collation::Binary { self.collation } else { self.client }.charset()
     }
 
     /// The character set of the strings among a prepared statement's parameters.
-    pub fn parameter_charset(&self) -> Charset {
+    pub(crate) fn parameter_charset(&self) -> Charset {
         if self.collation == Collation::Binary { Charset::Binary } else { self.client_charset() }
     }
 
+    /// The value of `collation_server`.
     pub fn server_collation(&self) -> Collation {
         Collation::from_name(&self.text("collation_server")).unwrap_or_default()
     }
@@ -145,10 +150,11 @@ impl Variables {
         Collation::from_name(self.values.get("collation_database")?.as_str()?).ok()
     }
 
-    pub fn forget_database_collation(&mut self) {
+    pub(crate) fn forget_database_collation(&mut self) {
         self.values.remove("collation_database");
     }
 
+    /// The settings under which a text is read.
     pub fn dialect(&self) -> Dialect {
         let Variables { mode, client, collation, .. } = *self;
         Dialect { mode, client: client.charset().default_collation(), collation }
@@ -169,37 +175,39 @@ impl Variables {
         old
     }
 
-    pub fn recursion_depth_max(&self) -> u64 {
+    pub(crate) fn recursion_depth_max(&self) -> u64 {
         self.number("max_sp_recursion_depth")
     }
 
-    pub fn packet_max(&self) -> usize {
+    pub(crate) fn packet_max(&self) -> usize {
         self.packet_max
     }
 
-    pub fn idle_timeout(&self) -> Duration {
+    pub(crate) fn idle_timeout(&self) -> Duration {
         self.idle_timeout
     }
 
-    pub fn write_timeout(&self) -> Duration {
+    pub(crate) fn write_timeout(&self) -> Duration {
         self.write_timeout
     }
 
-    pub fn read_timeout(&self) -> Duration {
+    pub(crate) fn read_timeout(&self) -> Duration {
         Duration::from_secs(self.number("net_read_timeout"))
     }
 
+    /// The value of `lock_wait_timeout`.
     pub fn metadata_lock_wait(&self) -> Duration {
         Duration::from_secs(self.number("lock_wait_timeout"))
     }
 
+    /// The session's value of a variable, or else its default.
     pub fn value(&self, name: &str) -> Value {
         let default = || definitions::find(name).map(Definition::default_value).unwrap_or_default();
         self.values.get(name).cloned().unwrap_or_else(default)
     }
 
     /// The value, if SET has given it one.
-    pub fn assigned(&self, name: &str) -> Option<&Value> {
+    pub(crate) fn assigned(&self, name: &str) -> Option<&Value> {
         self.values.get(name)
     }
 
@@ -286,7 +294,7 @@ impl Variables {
 }
 
 /// READ UNCOMMITTED is served as READ COMMITTED, which the standard allows.
-pub fn isolation(name: &str) -> Isolation {
+pub(crate) fn isolation(name: &str) -> Isolation {
     match name {
         "SERIALIZABLE" => Isolation::Serializable,
         "REPEATABLE-READ" => Isolation::RepeatableRead,

@@ -20,12 +20,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const TLS_REQUEST: usize = 32;
 
 /// Serves a client of the port without TLS.
-pub async fn serve(engine: Arc<Engine>, stream: Box<dyn Stream>, peer: Connection) {
-    let (greeting, mut packets) = (Greeting::new(&engine), Packets::new(stream));
-    packets.output.write(|out| greeting.put(out, Capabilities::SERVER));
-    if packets.output.flush().await.is_ok() {
-        serve_greeted(engine, packets, peer, greeting).await;
-    }
+pub fn serve(
+    engine: Arc<Engine>,
+    stream: Box<dyn Stream>,
+    peer: Connection,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (greeting, mut packets) = (Greeting::new(&engine), Packets::new(stream));
+        packets.output.write(|out| greeting.put(out, Capabilities::SERVER));
+        if packets.output.flush().await.is_ok() {
+            serve_greeted(engine, packets, peer, greeting).await;
+        }
+    })
 }
 
 /// Greets the clients of the port with TLS, and refuses those that do not ask for it.

@@ -2,11 +2,11 @@
 
 mod accept;
 mod connection;
-pub mod fields;
+pub(crate) mod fields;
 mod full_login;
-pub mod handshake;
+pub(crate) mod handshake;
 mod login;
-pub mod packet;
+pub(crate) mod packet;
 mod parameters;
 mod reply;
 mod rows;

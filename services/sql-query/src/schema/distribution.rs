@@ -2,8 +2,6 @@
 //!
 //! Values are kept as their sort keys, so one comparison of bytes serves all types and collations.
 
-use std::fmt::Write;
-
 use serde::{Deserialize, Serialize};
 use sql_types::{Collation, Kind, Type, Value, key};
 
@@ -78,17 +76,13 @@ impl Key {
 
 impl From<String> for Key {
     fn from(digits: String) -> Key {
-        let byte = |pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-        Key(digits.as_bytes().chunks(2).filter_map(byte).collect())
+        Key(hex::decode(digits).unwrap_or_default())
     }
 }
 
 impl From<Key> for String {
     fn from(key: Key) -> String {
-        key.0.iter().fold(String::new(), |mut digits, byte| {
-            let _ = write!(digits, "{byte:02x}");
-            digits
-        })
+        hex::encode(key.0)
     }
 }
 

@@ -24,10 +24,7 @@ pub fn portable(sql: &[u8], mode: SqlMode) -> Result<String> {
             Token::SingleQuotedString(string) if mode.has(SqlMode::NO_BACKSLASH_ESCAPES) => {
                 format!("'{}'", string.replace('\\', "\\\\").replace('\'', "''"))
             }
-            Token::ByteString(bytes) => {
-                let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-                format!(" x'{digits}'")
-            }
+            Token::ByteString(bytes) => format!(" x'{}'", hex::encode(bytes)),
             _ => continue,
         };
         text.extend_from_slice(&sql[copied..range.start]);

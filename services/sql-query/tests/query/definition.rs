@@ -1,4 +1,4 @@
-//! Just enough of CREATE TABLE and CREATE VIEW for these tests. The real DDL is in `underpin-sql`.
+//! Just enough of CREATE TABLE and CREATE VIEW for these tests. The real DDL is in `sql-ddl`.
 
 use std::sync::Arc;
 

@@ -4,20 +4,20 @@ use super::bulk::EmptyTable;
 use super::{
     cascades, definitions, determinism, engines, gaps, programs, safe_changes, settings, virtuals,
 };
-use crate::catalog::metadata_lock;
-use crate::engine::Engine;
-use crate::results::Collected;
-use crate::session::Session;
-use crate::statements::replication::set_read_only;
-use crate::syntax::change::{Change, IndexKind, Requirement};
-use crate::syntax::cursor::{Cursor, Name};
-use crate::syntax::definition::Definition;
-use crate::syntax::{self, Statement};
-use crate::text::quote_string;
-use crate::{ddl, execution};
 use futures_util::future::BoxFuture;
 use replication::replica::{self, Changes, Checkpoint, ForeignKey, Target, Triggers};
 use replication::{Query, RowChange, Setting};
+use sql_admin::replication::{set_read_only, transfer};
+use sql_engine::catalog::metadata_lock;
+use sql_engine::engine::Engine;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
+use sql_engine::syntax::change::{Change, IndexKind, Requirement};
+use sql_engine::syntax::cursor::{Cursor, Name};
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::{self, Statement};
+use sql_engine::text::quote_string;
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
 use sql_query::syntax::TokenWithSpan;
@@ -152,7 +152,7 @@ impl replica::Session for Applier {
                 table.confirm(session, txn).await?;
             }
             session.engine.statistics.rows_examined.add(finder.take_examined());
-            crate::analyzer::note_changes(session);
+            session.note_changes();
             Ok(())
         })
     }
@@ -173,7 +173,7 @@ impl replica::Session for Applier {
             let text = decode(&statement.query);
             let result = self.change_rows(txn, statement, &text, triggers).await;
             self.session.variables.settings.insert_id = None;
-            crate::analyzer::note_changes(&mut self.session);
+            self.session.note_changes();
             result.map_err(|error| within(&text, error))
         })
     }
@@ -215,7 +215,7 @@ impl replica::Session for Applier {
     }
 
     fn open_target(&mut self, origin: Vec<u8>) -> BoxFuture<'_, Result<Box<dyn Target>>> {
-        Box::pin(execution::replication::open_target(Arc::clone(&self.session.engine), origin))
+        transfer::open_target(Arc::clone(&self.session.engine), origin)
     }
 
     fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>> {
@@ -461,7 +461,7 @@ impl Applier {
             safe_changes::check(&mut self.session, &mut self.virtuals, query, &definition, &tokens)
                 .await?;
             self.session.replay.check_local_times(&cx)?;
-            ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
+            sql_ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
         };
         match (Box::pin(result).await, &definition) {
             (Err(error), Definition::AlterTable(name, changes)) if lacks_index(changes, &error) => {

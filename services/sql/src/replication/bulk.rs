@@ -5,9 +5,9 @@
 //! source is asked for one of the first rows. It may also have deleted that row since, which is why
 //! the replica goes on.
 
-use crate::schema::columns::is_hidden;
-use crate::session::Session;
-use crate::text::quote_name;
+use sql_engine::schema::is_hidden;
+use sql_engine::session::Session;
+use sql_engine::text::quote_name;
 use sql_query::Environment;
 use sql_query::schema::{Column, Table};
 use sql_store::Transaction;
@@ -87,7 +87,7 @@ async fn first_row(
     table: &Arc<Table>,
 ) -> Result<Option<Vec<Value>>> {
     let context = &mut session.new_context();
-    let reader = crate::binlog::generated::isolated_writer(session, table, context)?;
+    let reader = sql_engine::binlog::generated::isolated_writer(session, table, context)?;
     let rows = reader.read_rows(Environment { session, transaction, context }, None, 1, false);
     Ok(rows.await?.first().map(|row| row.values.to_vec()))
 }

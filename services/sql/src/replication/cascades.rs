@@ -2,12 +2,12 @@
 //! the rows that InnoDB changes for one.
 
 use super::determinism::{is_word, refuse};
-use crate::catalog::{Catalog, StoredTable};
-use crate::ddl::{alter, references};
-use crate::session::Session;
-use crate::syntax::change::Change;
 use replication::Query;
 use replication::replica::Checkpoint;
+use sql_ddl::{alter, references};
+use sql_engine::catalog::{Catalog, StoredTable};
+use sql_engine::session::Session;
+use sql_engine::syntax::change::Change;
 use sql_query::Plan;
 use sql_query::schema::{Column, ForeignKey, ReferentialAction, Table, TableName, same_name};
 use sql_query::syntax::{Token, TokenWithSpan};

@@ -1,8 +1,8 @@
 //! Finds where the source would choose another collation. Its default for utf8mb4 may be another,
 //! and MariaDB combines a table's options otherwise.
 
-use crate::syntax::change::Change;
 use replication::Query;
+use sql_engine::syntax::change::Change;
 use sql_types::{Collation, Error, Result};
 
 /// Checks the options of a table, after the source's default collation has been written into them.

@@ -1,13 +1,13 @@
 //! Gives the text of a replicated definition the meaning that it had on the source.
 
 use super::determinism::is_word;
-use crate::syntax::change::Change;
-use crate::syntax::column::ColumnSpec;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::definition::Definition;
-use crate::syntax::{self, Statement};
 use replication::Query;
 use replication::replica::dialect;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::column::ColumnSpec;
+use sql_engine::syntax::cursor::Cursor;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::{self, Statement};
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::{Error, Kind, Result, SqlMode};
 

@@ -2,10 +2,10 @@
 //!
 //! [`sql_query::narrow`] has the few shapes that are accepted.
 
-use crate::binlog::statements;
-use crate::session::Session;
-pub use crate::syntax::varying::{is_word, varying_part};
 use replication::replica::{Trigger, Triggers};
+use sql_engine::binlog::statements;
+use sql_engine::session::Session;
+pub use sql_engine::syntax::varying::{is_word, varying_part};
 use sql_query::narrow::{Inputs, Shape};
 use sql_query::schema::Table;
 use sql_query::syntax::TokenWithSpan;

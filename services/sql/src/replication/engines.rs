@@ -4,13 +4,12 @@
 //! whenever it gets rows, because only an engine with transactions commits by XID. A cascade needs
 //! rows, so it is never too late to stop then.
 
-use crate::catalog::StoredTable;
-use crate::ddl;
-use crate::schema::draft::names_other_engine;
-use crate::session::Session;
-use crate::syntax::change::Change;
-use crate::syntax::definition::Definition;
 use replication::{Query, Setting};
+use sql_ddl::table_definition::draft::names_other_engine;
+use sql_engine::catalog::StoredTable;
+use sql_engine::session::Session;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::definition::Definition;
 use sql_query::schema::{ForeignKey, Table};
 use sql_types::{Error, Result};
 
@@ -80,7 +79,7 @@ pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
                 "rows that the source's engine BLACKHOLE discards; leave the table out with a filter",
             ));
         }
-        ddl::amend(session, table, |stored| stored.has_other_engine = true).await?;
+        sql_ddl::amend(session, table, |stored| stored.has_other_engine = true).await?;
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Completes the rows of a source that logs only some columns, or only the changes to a document.
 
-use crate::session::Session;
 use replication::RowChange;
 use replication::replica::Changes;
+use sql_engine::session::Session;
 use sql_query::schema::{Column, ColumnDefault};
 use sql_query::{Environment, TableWriter};
 use sql_store::Transaction;

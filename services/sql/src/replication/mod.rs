@@ -16,8 +16,8 @@ mod safe_changes;
 mod settings;
 mod virtuals;
 
-use crate::engine::Engine;
-use crate::statements::replication::changefeeds::TableReader;
+use sql_admin::replication::changefeeds::TableReader;
+use sql_engine::engine::Engine;
 use std::sync::Arc;
 
 /// Lets this node run the replica and the changefeeds when it is elected to.

@@ -5,15 +5,14 @@
 //! names it.
 
 use super::settings;
-use crate::ddl;
-use crate::session::Session;
-use crate::syntax::account::User;
-use crate::syntax::definition::Definition;
-use crate::syntax::program::Header;
-use crate::syntax::{self, Statement};
-use crate::variables::Dialect;
 use replication::Query;
 use replication::replica::program_name;
+use sql_engine::session::Session;
+use sql_engine::syntax::account::User;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::program::Header;
+use sql_engine::syntax::{self, Statement};
+use sql_engine::variables::Dialect;
 use sql_types::{Collation, Context, Error, Result};
 
 /// The errors about a program, its table or its neighbor that was left out before, and about what
@@ -44,7 +43,7 @@ pub async fn apply(
     }
     let client = Collation::from_id(query.client_collation).unwrap_or_default();
     let own = session.variables.adopt(Dialect { client, ..session.variables.dialect() });
-    let result = ddl::execute(session, cx, &definition, text).await;
+    let result = sql_ddl::execute(session, cx, &definition, text).await;
     session.variables.adopt(own);
     let tolerated: &[u16] = if header.verb == "ALTER" { &MISSING } else { &LEFT_OUT };
     match result {
@@ -69,7 +68,7 @@ async fn leave_out(
         return Err(Error::new(error.code, format!("{}; {advice}", error.message)));
     }
     let statement =
-        String::from_utf8_lossy(&crate::redaction::masked(&text[..text.len().min(200)]))
+        String::from_utf8_lossy(&sql_engine::redaction::masked(&text[..text.len().min(200)]))
             .into_owned();
     tracing::warn!(
         statement,

@@ -3,8 +3,8 @@
 //! MariaDB logs the whole statement if it renames a stored table too, and does not mark it. The
 //! source then still has the stored table that the temporary one was hiding.
 
-use crate::session::Session;
-use crate::syntax::cursor::Name;
+use sql_engine::session::Session;
+use sql_engine::syntax::cursor::Name;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
 

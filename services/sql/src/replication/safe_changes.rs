@@ -6,21 +6,22 @@
 use super::definitions::columns;
 use super::determinism::{is_word, varying_part};
 use super::{collations, engines, renames, settings, virtuals};
-use crate::binlog::generated;
-use crate::catalog::StoredTable;
-use crate::ddl::replica_safety::{instants, repeat};
-use crate::ddl::{alter, conversion, dates, numbering};
-use crate::results::Collected;
-use crate::schema::draft::names_other_engine;
-use crate::session::Session;
-use crate::syntax::change::Change;
-use crate::syntax::column::{ColumnSpec, DefaultSpec};
-use crate::syntax::cursor::is_string;
-use crate::syntax::definition::Definition;
-use crate::syntax::table::partition::PartitionChange;
-use crate::text::quote_names;
-use crate::{execution, schema};
 use replication::{Query, Setting};
+use sql_ddl::replica_safety::{instants, repeat};
+use sql_ddl::table_definition;
+use sql_ddl::table_definition::draft::names_other_engine;
+use sql_ddl::{alter, conversion, dates, numbering};
+use sql_engine::binlog::generated;
+use sql_engine::catalog::StoredTable;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::column::{ColumnSpec, DefaultSpec};
+use sql_engine::syntax::cursor::is_string;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::table::partition::PartitionChange;
+use sql_engine::text::quote_names;
 use sql_query::schema::{Column, ColumnDefault, Table};
 use sql_query::syntax::{Token, TokenWithSpan, tokenize};
 use sql_types::{Charset, Error, Kind, Result, SqlMode, Type, Value};
@@ -52,7 +53,7 @@ pub async fn check(
         }
         Definition::AlterTable(name, changes) => {
             let old = session.base_table(&session.resolve(name)?)?;
-            let new = schema::apply(&old, &session.new_context(), changes)?;
+            let new = table_definition::apply(&old, &session.new_context(), changes)?;
             let reason = if is_from_cluster {
                 invented_values(session, query, &old.table, &new.table)
             } else {
@@ -187,7 +188,7 @@ fn other_rows(query: &Query, old: &StoredTable, new: &Table, changes: &[Change])
         return Some(format!("how the source {verb} the column {}", column.name));
     }
     let drops_partition =
-        matches!(schema::partitions::clause(changes), Some(PartitionChange::Drop(_)));
+        matches!(table_definition::partitions::clause(changes), Some(PartitionChange::Drop(_)));
     if drops_partition && query.settings.contains(&Setting::OldAlterTable) {
         return Some("old_alter_table".into());
     }

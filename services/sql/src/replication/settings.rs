@@ -3,10 +3,10 @@
 //! A setting stops the replica only at the statements that it could have affected.
 
 use super::determinism::{is_word, refuse};
-use crate::binlog::{comments, generated};
-use crate::schema::expression;
-use crate::syntax::cursor::is_string;
 use replication::{Query, Setting};
+use sql_engine::binlog::{comments, generated};
+use sql_engine::schema::expression;
+use sql_engine::syntax::cursor::is_string;
 use sql_query::schema::{Column, Table};
 use sql_query::syntax::{TokenWithSpan, string_bytes};
 use sql_types::{Collation, Error, Kind, Result, SqlMode};

@@ -1,8 +1,8 @@
 //! Warns of the virtual columns that the source may compute otherwise. No copy can repair those.
 
-use crate::binlog::known;
-use crate::schema::columns::is_hidden;
 use replication::replica::warn_of_virtual_column;
+use sql_engine::binlog::known;
+use sql_engine::schema::is_hidden;
 use sql_query::schema::{ColumnId, Table, TableId};
 use sql_types::Result;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ pub fn warn(seen: &mut Seen, is_mariadb: bool, table: &Arc<Table>) -> Result<()>
         if !seen.insert((table.id, column.id, expression)) {
             continue;
         }
-        let cx = &crate::binlog::expressions::binding_context();
+        let cx = &sql_engine::binlog::expressions::binding_context();
         if is_mariadb || known::dependency(table, column, cx)?.is_some() {
             warn_of_virtual_column(&table.name, &column.name);
         }

@@ -1,8 +1,8 @@
 //! Changes of definitions beside writers and across crashes.
 
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use sql_store::{Direction, Isolation, KeyRange, View};
 use std::time::Duration;
 
@@ -40,8 +40,8 @@ async fn stalled_build(
     database.spawn(async move { run(&mut builder, statement).await })
 }
 
-fn table_name() -> crate::syntax::cursor::Name {
-    crate::syntax::cursor::Name { database: None, name: "t".into() }
+fn table_name() -> sql_engine::syntax::cursor::Name {
+    sql_engine::syntax::cursor::Name { database: None, name: "t".into() }
 }
 
 const STALLED: &str =
@@ -96,7 +96,7 @@ async fn a_node_that_missed_many_definitions_catches_up() {
         (session(&engine(&cluster, 1)).await, session(&engine(&cluster, 2)).await);
     run(&mut idle, "CREATE TABLE gone (a INT); SELECT * FROM gone").await.unwrap();
     run(&mut busy, "DROP TABLE gone").await.unwrap();
-    for number in 0..=crate::catalog::stored::LOG_LENGTH {
+    for number in 0..=sql_engine::catalog::stored::LOG_LENGTH {
         run(&mut busy, &format!("CREATE OR REPLACE VIEW v AS SELECT {number}")).await.unwrap();
     }
     assert_eq!(run(&mut idle, "SELECT * FROM gone").await.unwrap_err().code, 1146);

@@ -1,8 +1,8 @@
 //! The requests that statements need, and what becomes of those that travel with others.
 
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use std::time::Duration;
 use tokio::time::sleep;
 

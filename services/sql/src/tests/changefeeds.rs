@@ -1,10 +1,10 @@
 //! Changefeeds. The expected values are those of the type mappings in Debezium's documentation.
 
 use super::{run, session};
-use crate::catalog::metadata_lock;
-use crate::engine::Engine;
 use kit::testing::Cluster;
 use serde_json::{Value, json};
+use sql_engine::catalog::metadata_lock;
+use sql_engine::engine::Engine;
 use sql_query::schema::TableName;
 use sql_store::{Isolation, Mode, Wait};
 use std::collections::BTreeSet;

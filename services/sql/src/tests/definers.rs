@@ -1,12 +1,12 @@
 //! A definer lends its privileges of SQL, and no other right that a program's author lacks.
 
 use super::{engine, run, session};
-use crate::engine::Engine;
-use crate::execution::run_event;
-use crate::session::Session;
-use crate::syntax::program::Kind;
 use kit::testing::Cluster;
 use kit::{Caller, UserChange};
+use sql_engine::engine::Engine;
+use sql_engine::execution::run_event;
+use sql_engine::session::Session;
+use sql_engine::syntax::program::Kind;
 use sql_query::schema::TableName;
 use std::sync::Arc;
 use std::time::Duration;

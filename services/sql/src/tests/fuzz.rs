@@ -2,9 +2,9 @@
 //! node goes on serving.
 
 use super::{engine, run, session};
-use crate::engine::Engine;
 use base::Random;
 use kit::testing::Cluster;
+use sql_engine::engine::Engine;
 use sql_query::syntax::{byte_range, tokenize};
 use sql_types::SqlMode;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ async fn talk(engine: &Arc<Engine>, input: &[u8]) -> Vec<u8> {
     let (mut client, server) = tokio::io::duplex(1 << 20);
     client.write_all(input).await.unwrap();
     let served =
-        crate::wire::serve(Arc::clone(engine), Box::new(server), kit::testing::connection());
+        sql_engine::wire::serve(Arc::clone(engine), Box::new(server), kit::testing::connection());
     // The clock is paused, so a connection that waits for more runs out of time at once.
     served.await;
     let mut output = Vec::new();

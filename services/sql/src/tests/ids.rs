@@ -1,8 +1,8 @@
 //! UUID_SHORT and Snowflake ids, whatever the nodes' clocks say.
 
 use super::{engine, run, session};
-use crate::engine::SNOWFLAKE_COUNTER;
 use kit::testing::Cluster;
+use sql_engine::engine::SNOWFLAKE_COUNTER;
 use sql_store::Isolation;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! Transactions and sessions that keep or lose their locks when the node that keeps them fails.
 
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use std::time::Duration;
 
 const DRAW: &str =

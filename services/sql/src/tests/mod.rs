@@ -7,6 +7,7 @@ mod constraints;
 mod definers;
 mod fuzz;
 mod ids;
+mod logins;
 mod lost_locks;
 mod orphans;
 mod planning;
@@ -19,19 +20,19 @@ mod templates;
 mod views;
 mod xa;
 
-use crate::engine::Engine;
-use crate::execution;
-use crate::results::Collected;
-use crate::session::Session;
-use crate::syntax::script::Script;
 use kit::testing::Cluster;
+use sql_engine::engine::Engine;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
+use sql_engine::syntax::script::Script;
 use sql_store::Store;
 use sql_types::Result;
 use std::sync::Arc;
 
 fn engine(cluster: &Cluster, node: u64) -> Arc<Engine> {
     let context = cluster.context(&crate::SERVICE, node);
-    Engine::start(&context, Store::start(&context), crate::ddl::resume)
+    Engine::start(&context, Store::start(&context), &sql_admin::Admin)
 }
 
 /// A session in the database `d`.

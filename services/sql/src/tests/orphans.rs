@@ -2,8 +2,8 @@
 
 use super::definers::login;
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use sql_query::revision::REVISION;
 use sql_query::schema::TableName;
 use sql_query::{Environment, find_orphans};
@@ -127,7 +127,7 @@ async fn every_page_of_a_table_is_checked_with_every_kind_of_index() {
     .await;
     let mut edit = session.edit_catalog().await.unwrap();
     let name = TableName { database: "d".into(), name: "p".into() };
-    let mut stored = crate::catalog::StoredTable::clone(edit.catalog().table(&name).unwrap());
+    let mut stored = sql_engine::catalog::StoredTable::clone(edit.catalog().table(&name).unwrap());
     Arc::make_mut(&mut stored.table).indexes.iter_mut().for_each(|it| it.revision = REVISION - 1);
     edit.put_table(stored).unwrap();
     // Holding the lock of the repair keeps the index outdated.

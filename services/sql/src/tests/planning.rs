@@ -1,8 +1,8 @@
 //! What the catalog contributes to plans.
 
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 
 #[tokio::test]
 async fn statistics_choose_the_selective_index() {

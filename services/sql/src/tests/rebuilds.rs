@@ -2,12 +2,12 @@
 
 use super::builds::until;
 use super::{engine, run, session};
-use crate::catalog::StoredTable;
-use crate::catalog::stored::{Key, progress_key};
-use crate::engine::Engine;
-use crate::session::Session;
 use base::random::Random;
 use kit::testing::Cluster;
+use sql_engine::catalog::StoredTable;
+use sql_engine::catalog::stored::{Key, progress_key};
+use sql_engine::engine::Engine;
+use sql_engine::session::Session;
 use sql_query::layout;
 use sql_query::schema::{TableId, TableName};
 use sql_store::{Direction, Isolation, KeyRange, Mode, Options, Store, View, Wait};
@@ -64,7 +64,7 @@ async fn settled(engine: &Arc<Engine>) -> Arc<StoredTable> {
 fn impatient_engine(cluster: &Cluster, node: u64) -> Arc<Engine> {
     let context = cluster.context(&crate::SERVICE, node);
     let options = Options { client_timeout: Duration::from_secs(1), ..Options::default() };
-    Engine::start(&context, Store::start_with(&context, options), crate::ddl::resume)
+    Engine::start(&context, Store::start_with(&context, options), &sql_admin::Admin)
 }
 
 /// A statement on the table `#`. Most touch the first and the last rows, and trade their keys.

@@ -2,8 +2,8 @@
 
 use super::lost_locks::fail_over;
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use std::time::Duration;
 use tokio::time::sleep;
 

@@ -1,11 +1,11 @@
 //! Statement events of narrow shapes are applied, and all others are refused.
 
 use super::{engine, run, session};
-use crate::engine::Engine;
 use crate::replication::applier;
 use kit::testing::Cluster;
 use replication::replica::Triggers;
 use replication::{Query, Statement};
+use sql_engine::engine::Engine;
 use sql_store::Isolation;
 use sql_types::{Collation, Result, SqlMode};
 use std::sync::Arc;

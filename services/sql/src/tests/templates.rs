@@ -1,10 +1,10 @@
 //! Texts that differ only in their literals share a tree and a plan, and nobody can tell.
 
 use super::{engine, run, session};
-use crate::execution;
-use crate::results::Collected;
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
 
 const TYPES: [&str; 16] = [
     "INT",

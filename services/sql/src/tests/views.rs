@@ -1,9 +1,9 @@
 //! Views and other stored definitions, also those that an earlier release has stored.
 
 use super::{engine, run, session};
-use crate::catalog::{Edit, stored};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::catalog::{Edit, stored};
+use sql_engine::session::Session;
 use sql_store::Isolation;
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10);

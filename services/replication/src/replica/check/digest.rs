@@ -123,11 +123,8 @@ impl Layout {
         let part = |(at, value): (&usize, &Option<Bytes>)| {
             let value = value.as_ref().map_or("NULL".into(), |bytes| {
                 let text = str::from_utf8(bytes).ok().filter(|it| !it.contains(char::is_control));
-                let hex = || bytes.iter().take(32).map(|byte| format!("{byte:02x}"));
-                text.map_or_else(
-                    || format!("0x{}", String::from_iter(hex())),
-                    |it| format!("{it:.64}"),
-                )
+                let start = &bytes[..bytes.len().min(32)];
+                text.map_or_else(|| format!("0x{}", hex::encode(start)), |it| format!("{it:.64}"))
             });
             format!("{}={value}", self.names[*at])
         };

@@ -3,14 +3,14 @@
 //! An account that is here already may be another application's, so it is left alone. Only one that
 //! was copied from the same server gets further privileges.
 
-use crate::access::PRIVILEGES;
-use crate::listing::{Listing, row};
-use crate::session::Session;
-use crate::statements::accounts::{self, Accounts};
-use crate::syntax::{self, Statement};
-use crate::users::{self, COPIED_FROM};
+use crate::accounts::{self, Accounts};
 use kit::UserChange;
 use replication::replica::{Account, Copier};
+use sql_engine::access::PRIVILEGES;
+use sql_engine::listing::{Listing, row};
+use sql_engine::session::Session;
+use sql_engine::syntax::{self, Statement};
+use sql_engine::users::{self, COPIED_FROM};
 use sql_types::{Error, Result, SqlMode};
 use std::collections::BTreeSet;
 

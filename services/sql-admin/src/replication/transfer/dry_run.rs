@@ -1,13 +1,15 @@
 //! Tries another server's definitions on a copy of the catalog, which is then thrown away.
 
-use crate::catalog::{Catalog, Object, StoredTable, StoredView};
-use crate::schema::{self, programs::declared_type};
-use crate::session::Session;
-use crate::syntax::definition::Definition;
-use crate::syntax::program::{Action, RoutineSpec};
-use crate::syntax::table::CreateTable;
-use crate::syntax::{self, Statement};
-use crate::views::drafted_view;
+use sql_ddl::table_definition;
+use sql_ddl::view_columns::drafted_view;
+use sql_engine::catalog::{Catalog, Object, StoredTable, StoredView};
+use sql_engine::schema::empty_table;
+use sql_engine::schema::programs::declared_type;
+use sql_engine::session::Session;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::program::{Action, RoutineSpec};
+use sql_engine::syntax::table::CreateTable;
+use sql_engine::syntax::{self, Statement};
 use sql_query::StoredFunction;
 use sql_query::schema::TableName;
 use sql_types::{Collation, Context, Error, Result, SqlMode};
@@ -22,7 +24,7 @@ pub fn table(database: &str, spec: &CreateTable, cx: &Context) -> Result<StoredT
         return Err(Error::unsupported(format!("the table option {rest:.100}")));
     }
     let name = TableName { database: database.into(), name: spec.name.name.clone() };
-    schema::apply(&schema::draft::empty(name, Collation::DEFAULT, false, cx), cx, &spec.changes)
+    table_definition::apply(&empty_table(name, Collation::DEFAULT, false, cx), cx, &spec.changes)
 }
 
 /// The errors of the views that could not be created after the tables and functions beside them.

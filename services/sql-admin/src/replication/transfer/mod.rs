@@ -7,26 +7,26 @@ mod dry_run;
 mod parts;
 mod views;
 
-use super::Request;
-use crate::binlog::expressions;
-use crate::engine::Engine;
-use crate::listing::{Listing, row};
-use crate::process::Process;
-use crate::results::{Collected, Done, Presentation, ResultSink};
-use crate::session::Session;
-use crate::session::replication::protection;
-use crate::statements::replication::promotion::{self, Promotion};
-use crate::statements::replication::set_options;
-use crate::syntax::definition::Definition;
-use crate::syntax::replication::Transfer;
-use crate::syntax::{self, Statement};
-use crate::{access, ddl, execution};
+use super::promotion::{self, Promotion};
+use super::set_options;
 use futures_util::future::BoxFuture;
 use replication::replica::{
     Comparison, Copied, Copier, ProgramParts, RowVisitor, Source, Target, ViewFindings,
     compare_with_replica,
 };
 use replication::source::Recorder;
+use sql_engine::binlog::expressions;
+use sql_engine::engine::Engine;
+use sql_engine::execution::run_with;
+use sql_engine::listing::{Listing, row};
+use sql_engine::process::Process;
+use sql_engine::results::{Collected, Done, Presentation, ResultSink};
+use sql_engine::session::Session;
+use sql_engine::session::replication::protection;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::replication::Transfer;
+use sql_engine::syntax::{self, Statement};
+use sql_engine::{access, execution};
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
 use sql_types::SqlMode;
@@ -47,7 +47,7 @@ struct Relay<'a> {
     visit: RowVisitor<'a>,
 }
 
-pub async fn run(
+pub(crate) async fn run(
     session: &mut Session,
     cx: &Context,
     step: &Transfer,
@@ -61,10 +61,15 @@ pub async fn run(
 }
 
 /// A session for the replica's copies of single tables, whose changes are logged with `origin`.
-pub async fn open_target(engine: Arc<Engine>, origin: Vec<u8>) -> Result<Box<dyn Target>> {
-    let mut session = Session::for_replication(engine).await?;
-    session.replay.origin = Some(origin);
-    Ok(Box::new(Worker { process: Arc::clone(&session.process), session }))
+pub fn open_target(
+    engine: Arc<Engine>,
+    origin: Vec<u8>,
+) -> BoxFuture<'static, Result<Box<dyn Target>>> {
+    Box::pin(async move {
+        let mut session = Session::for_replication(engine).await?;
+        session.replay.origin = Some(origin);
+        Ok(Box::new(Worker { process: Arc::clone(&session.process), session }) as Box<dyn Target>)
+    })
 }
 
 async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Result<Listing> {
@@ -177,8 +182,7 @@ impl Target for Worker {
         Box::pin(async move {
             let mut relay =
                 Relay { columns: Vec::new(), presentation: Presentation::default(), visit };
-            let request = Request::Text(query.as_bytes());
-            execution::execute(&mut self.session, request, &mut relay).await.map(drop)
+            execution::stream(&mut self.session, query.as_bytes(), &mut relay).await
         })
     }
 
@@ -256,21 +260,12 @@ impl Target for Worker {
         dropped: &'a BTreeSet<TableName>,
         copies: &'a BTreeMap<TableName, TableName>,
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(ddl::replace::tables(&mut self.session, dropped, copies))
+        sql_ddl::replace::tables(&mut self.session, dropped, copies)
     }
 
     fn report(&self, progress: String) {
         self.process.set_state(progress);
     }
-}
-
-async fn run_with(session: &mut Session, statement: &[u8], parameters: &[Value]) -> Result<()> {
-    let sink = &mut Collected::default();
-    if parameters.is_empty() {
-        return execution::collect(session, statement, sink).await;
-    }
-    let (mut prepared, _) = execution::prepare(session, statement).await?;
-    execution::execute(session, Request::Prepared(&mut prepared, parameters), sink).await.map(drop)
 }
 
 impl ResultSink for Relay<'_> {

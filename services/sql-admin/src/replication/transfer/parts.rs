@@ -1,13 +1,13 @@
 //! The parts of a stored program's or a table's definition, in a form that is the same whichever
 //! server has printed it.
 
-use crate::schema::programs::declared_type;
-use crate::syntax::definition::Definition;
-use crate::syntax::program::event::{EventClauses, ScheduleSpec};
-use crate::syntax::program::{Action, RoutineSpec, event_name, timing_name};
-use crate::syntax::varying::is_word;
-use crate::syntax::{self, Statement};
 use replication::replica::ProgramParts;
+use sql_engine::schema::programs::declared_type;
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::program::event::{EventClauses, ScheduleSpec};
+use sql_engine::syntax::program::{Action, RoutineSpec, event_name, timing_name};
+use sql_engine::syntax::varying::is_word;
+use sql_engine::syntax::{self, Statement};
 use sql_query::schema::{ColumnDefault, Table};
 use sql_query::syntax::{Token, byte_range, tokenize};
 use sql_types::{Collation, Context, Error, Result, SqlMode};

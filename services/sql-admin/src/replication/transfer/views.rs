@@ -5,14 +5,14 @@
 //! Other rows prove a difference only if each run of one query must give the same ones.
 
 use super::Worker;
-use crate::binlog::repeatable;
-use crate::catalog::Object;
-use crate::session::{Dependencies, Session};
-use crate::syntax::definition::Definition;
-use crate::syntax::varying::varying_part;
-use crate::syntax::{self, Statement};
 use bytes::Bytes;
 use replication::replica::{Target, ViewFindings};
+use sql_engine::binlog::repeatable;
+use sql_engine::catalog::Object;
+use sql_engine::session::{Dependencies, Session};
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::varying::varying_part;
+use sql_engine::syntax::{self, Statement};
 use sql_query::schema::{TableName, View};
 use sql_query::syntax::tokenize;
 use sql_query::{BoundCall, Privilege};

@@ -12,13 +12,15 @@ mod within;
 
 use crate::access::Access;
 use crate::catalog::programs::{Detail, StoredProgram};
+use crate::query;
 use crate::results::{Collected, Done, ResultSink};
+use crate::schema;
 use crate::session::Session;
 use crate::session::programs::{Compiled, Entered, Frame};
 use crate::syntax::program::code::Source;
 use crate::syntax::program::conditions::Target;
 use crate::syntax::program::{self, Kind, Purpose};
-use crate::{query, schema};
+use futures_util::future::BoxFuture;
 use kit::resources::memory;
 use sql_query::{Statement, StoredCall};
 use sql_types::{Context, Error, Result, Type, Value};
@@ -33,23 +35,30 @@ const COMPILED_MAX: usize = 256;
 const BYTES_PER_BYTE: usize = 64;
 
 /// Runs the body of an event in a session of its own.
-pub async fn run_event(session: &mut Session, event: &Arc<StoredProgram>) -> Result<()> {
-    let (request, started) = (session.memory.request(), tokio::time::Instant::now());
-    let (cx, text) = (session.new_context(), event.body.as_bytes());
-    let text = crate::redaction::masked(&text[..text.len().min(crate::process::TEXT_MAX)]);
-    session.process.attach(&request);
-    session.process.begin(Some(&text), Some(&event.name.database));
-    let run = async {
-        let (user, frame) = (definer(session, event)?, frame(session, event)?);
-        user.require_database(&crate::access::EVENT, &event.name.database)?;
-        user.statement_time_max().into_iter().for_each(|time| session.process.limit(time));
-        let mut entered = Entered::new(session, (event, frame), Some(user), None);
-        interpreter::run(&mut entered, &cx, &mut Collected::discarding()).await.map(|_| Done::Rows)
-    };
-    let result = request.scope(pin!(run)).await;
-    session.end(&cx, &text, started, result.as_ref(), false).await;
-    crate::analyzer::note_changes(session);
-    result.map(drop)
+pub fn run_event<'a>(
+    session: &'a mut Session,
+    event: &'a Arc<StoredProgram>,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        let (request, started) = (session.memory.request(), tokio::time::Instant::now());
+        let (cx, text) = (session.new_context(), event.body.as_bytes());
+        let text = crate::redaction::masked(&text[..text.len().min(crate::process::TEXT_MAX)]);
+        session.process.attach(&request);
+        session.process.begin(Some(&text), Some(&event.name.database));
+        let run = async {
+            let (user, frame) = (definer(session, event)?, frame(session, event)?);
+            user.require_database(&crate::access::EVENT, &event.name.database)?;
+            user.statement_time_max().into_iter().for_each(|time| session.process.limit(time));
+            let mut entered = Entered::new(session, (event, frame), Some(user), None);
+            interpreter::run(&mut entered, &cx, &mut Collected::discarding())
+                .await
+                .map(|_| Done::Rows)
+        };
+        let result = request.scope(pin!(run)).await;
+        session.end(&cx, &text, started, result.as_ref(), false).await;
+        session.note_changes();
+        result.map(drop)
+    })
 }
 
 /// A frame for one more run of a program, if that is within the limits on recursion.

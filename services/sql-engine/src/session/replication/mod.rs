@@ -9,6 +9,7 @@ use sql_store::Transaction;
 use sql_types::{Collation, Context, Error, Result};
 use std::collections::BTreeSet;
 
+/// Where a session's replicated changes come from.
 #[derive(Default)]
 pub struct Replay {
     /// Where the running definition came from, if it is replicated.
@@ -48,6 +49,7 @@ impl Replay {
         self.checkpoint.iter_mut().for_each(|(_, is_stored)| *is_stored = true);
     }
 
+    /// Whether its changes come from a source.
     pub fn is_replicated(&self) -> bool {
         self.origin.is_some()
     }

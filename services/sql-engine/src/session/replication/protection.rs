@@ -38,15 +38,16 @@ pub async fn mark_followed(session: &mut Session, filter: Option<&Filter>) -> Re
 }
 
 /// Lets clients write to the followed databases.
-pub fn release_followed(edit: &mut Edit) -> Result<()> {
+pub(crate) fn release_followed(edit: &mut Edit) -> Result<()> {
     replace(edit, FOLLOWING, &BTreeSet::new())
 }
 
 /// Whether the replica protects single databases.
-pub fn has_followed(catalog: &Catalog) -> bool {
+pub(crate) fn has_followed(catalog: &Catalog) -> bool {
     marks(catalog, FOLLOWING).next().is_some()
 }
 
+/// Whether a database gets its changes from a source.
 pub fn is_followed(catalog: &Catalog, database: &str) -> bool {
     let has =
         |sign: char| marks(catalog, FOLLOWING).any(|it| it.strip_prefix(sign) == Some(database));

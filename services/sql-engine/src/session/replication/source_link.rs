@@ -16,23 +16,23 @@ use std::time::Duration;
 /// The global variable that turns forwarding on.
 pub const SWITCH: &str = "replica_forward_writes";
 /// The functions about named locks, which must exclude the source's other clients.
-pub const LOCK_FUNCTIONS: [&str; 5] =
+pub(crate) const LOCK_FUNCTIONS: [&str; 5] =
     ["get_lock", "is_free_lock", "is_used_lock", "release_all_locks", "release_lock"];
 /// What a new session has.
-pub const RUNNING_CLOCK: &str = "SET timestamp = DEFAULT";
+pub(crate) const RUNNING_CLOCK: &str = "SET timestamp = DEFAULT";
 
 /// The source's `completion_type` must not begin another transaction.
 const COMMIT: &str = "COMMIT AND NO CHAIN NO RELEASE";
 const ROLLBACK: &str = "ROLLBACK AND NO CHAIN NO RELEASE";
 
 /// What the source's session must have before a statement.
-pub struct Prelude {
+pub(crate) struct Prelude {
     /// Statements, each of which is sent when it has changed.
     pub settings: [String; 4],
     pub last_insert_id: u64,
 }
 
-pub struct Link {
+pub(crate) struct Link {
     replica: Arc<Replica>,
     upstream: Option<Upstream>,
     /// The statements that have given the source's session its present settings.
@@ -249,7 +249,7 @@ impl Link {
 
 /// Fails for a call about named locks that would run here while others are forwarded, and so would
 /// exclude nobody on the source.
-pub async fn check_local_lock(session: &mut Session, function: &str) -> Result<()> {
+pub(crate) async fn check_local_lock(session: &mut Session, function: &str) -> Result<()> {
     if LOCK_FUNCTIONS.contains(&function)
         && session.catalog.globals.contains_key(SWITCH)
         && session.check_writable().is_err_and(|error| error.code == 1290)
@@ -264,7 +264,7 @@ pub async fn check_local_lock(session: &mut Session, function: &str) -> Result<(
 }
 
 /// The numbers of a client's own errors, and those with which a server closes a connection.
-pub fn is_lost(error: &Error) -> bool {
+pub(crate) fn is_lost(error: &Error) -> bool {
     matches!(error.code, 2000..3000 | 1053 | 1153 | 1927 | 4031)
 }
 

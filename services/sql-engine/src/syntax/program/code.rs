@@ -127,7 +127,7 @@ impl Code {
 }
 
 impl Row {
-    pub fn named(word: &str) -> Option<Row> {
+    pub(crate) fn named(word: &str) -> Option<Row> {
         [Row::Old, Row::New].into_iter().find(|row| row.name().eq_ignore_ascii_case(word))
     }
 

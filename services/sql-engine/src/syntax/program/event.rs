@@ -55,7 +55,7 @@ pub enum Status {
 }
 
 /// Reads what follows the name. CREATE needs a schedule and a body.
-pub fn clauses(cursor: &mut Cursor, creates: bool, mode: SqlMode) -> Result<EventClauses> {
+pub(crate) fn clauses(cursor: &mut Cursor, creates: bool, mode: SqlMode) -> Result<EventClauses> {
     let (start, mut clauses) = (cursor.position(), EventClauses::default());
     if cursor.take("ON SCHEDULE") {
         clauses.schedule = Some(schedule(cursor)?);

@@ -2,7 +2,7 @@
 
 pub mod code;
 mod compiler;
-pub mod conditions;
+pub(crate) mod conditions;
 mod declarations;
 pub mod event;
 mod simple;
@@ -139,12 +139,12 @@ pub fn event_name(event: TriggerEvent) -> &'static str {
     }
 }
 
-pub fn undeclared(name: &str) -> Error {
+pub(crate) fn undeclared(name: &str) -> Error {
     Error::new(1327, format!("Undeclared variable: {name}"))
 }
 
 /// Reads a statement if it is about a stored program. A body ends where its syntax says so.
-pub fn parse(cursor: &mut Cursor, mode: SqlMode) -> Result<Option<ProgramChange>> {
+pub(crate) fn parse(cursor: &mut Cursor, mode: SqlMode) -> Result<Option<ProgramChange>> {
     let Some(header) = header(cursor)? else { return Ok(None) };
     let is_conditional = match header.verb {
         "CREATE" => cursor.take("IF NOT EXISTS"),
@@ -190,7 +190,7 @@ pub fn compile(purpose: Purpose, parameters: &str, body: &str, mode: SqlMode) ->
 }
 
 /// The query that computes an expression.
-pub fn value_query(text: &[u8], mode: SqlMode) -> Result<Expression> {
+pub(crate) fn value_query(text: &[u8], mode: SqlMode) -> Result<Expression> {
     let text = [b"SELECT (", text, b") LIMIT 1"].concat();
     Ok(Box::new(sql_query::parse(&text, mode)?.for_assignment()))
 }

@@ -64,7 +64,7 @@ fn copy_gap(mut gap: &[u8], text: &mut Vec<u8>) {
 }
 
 /// The version with which the code in a comment begins, and the number of its digits.
-pub fn version(code: &[u8]) -> (u32, usize) {
+pub(crate) fn version(code: &[u8]) -> (u32, usize) {
     let digits = code.iter().take(6).take_while(|byte| byte.is_ascii_digit()).count();
     let digits = if digits < 5 { 0 } else { digits };
     (code[..digits].iter().fold(0, |number, byte| number * 10 + u32::from(byte - b'0')), digits)

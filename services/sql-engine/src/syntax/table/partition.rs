@@ -48,7 +48,7 @@ pub struct PartitionSpec {
 }
 
 /// Reads PARTITION BY or REMOVE PARTITIONING, if one comes next. They follow all other clauses.
-pub fn ending(cursor: &mut Cursor) -> Result<Option<PartitionChange>> {
+pub(crate) fn ending(cursor: &mut Cursor) -> Result<Option<PartitionChange>> {
     if cursor.take("REMOVE PARTITIONING") {
         return Ok(Some(PartitionChange::Remove));
     }
@@ -56,7 +56,7 @@ pub fn ending(cursor: &mut Cursor) -> Result<Option<PartitionChange>> {
 }
 
 /// Reads a clause such as ADD PARTITION, if one comes next. It excludes other changes.
-pub fn command(cursor: &mut Cursor) -> Result<Option<PartitionChange>> {
+pub(crate) fn command(cursor: &mut Cursor) -> Result<Option<PartitionChange>> {
     let verb = cursor.keyword();
     if verb.is_empty() || !cursor.take(&format!("{verb} PARTITION")) {
         return Ok(None);

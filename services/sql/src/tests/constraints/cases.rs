@@ -1,8 +1,8 @@
 //! Single races and statements that can break a constraint. They depend on no seed.
 
-use crate::session::Session;
 use crate::tests::{engine, run, session};
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use std::time::Duration;
 use tokio::time::sleep;
 

@@ -1,7 +1,7 @@
 //! Judges what is stored. It reads the store's keys itself, and runs no statement.
 
 use super::schema::{self, COLUMNS, ID, Row, Table, Trigger, V, V_MAX};
-use crate::engine::Engine;
+use sql_engine::engine::Engine;
 use sql_query::layout::{key_values, locate, table_range};
 use sql_query::schema::{IndexId, TableName};
 use sql_store::{Direction, Isolation, Transaction, View};

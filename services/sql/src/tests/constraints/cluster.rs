@@ -1,13 +1,12 @@
 //! Three nodes in memory, whose calls take as long as a seed decides.
 
-use crate::analyzer;
-use crate::engine::Engine;
-use crate::session::Session;
 use crate::tests::session;
 use base::Random;
 use handle::db::{Database, Memory};
 use handle::{Later, Line, World, locked};
 use kit::testing::Cluster;
+use sql_engine::engine::Engine;
+use sql_engine::session::Session;
 use sql_store::{Isolation, Mode, Options, Store, Transaction, Wait};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -40,7 +39,7 @@ impl Nodes {
                 options.spill_directory = Some(context.directory_path().join("spill"));
                 options.key_lock_bytes = 0;
             }
-            Engine::start(&context, Store::start_with(&context, options), crate::ddl::resume)
+            Engine::start(&context, Store::start_with(&context, options), &sql_admin::Admin)
         });
         Nodes { engines: engines.collect(), _cluster: cluster }
     }
@@ -55,7 +54,7 @@ impl Nodes {
     pub async fn stop_sampling(&self) -> Transaction {
         let txn = self.engines[0].store.begin(Isolation::ReadCommitted);
         let wait = Wait::For(Duration::from_secs(60));
-        txn.lock_name(analyzer::LOCK, Mode::Exclusive, wait).await.unwrap();
+        txn.lock_name(sql_admin::ANALYZER_LOCK, Mode::Exclusive, wait).await.unwrap();
         txn
     }
 

@@ -7,12 +7,12 @@ use super::checker::check;
 use super::cluster::Nodes;
 use super::schema::{self, Row, Table, pick};
 use super::statements::{BULK_ROWS, Round};
-use crate::execution;
-use crate::results::Collected;
-use crate::session::Session;
 use crate::tests::run;
 use base::Random;
 use futures_util::future::join_all;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

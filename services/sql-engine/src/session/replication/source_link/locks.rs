@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 /// How many names are kept and asked about.
 const NAMES_MAX: usize = 64;
 
+/// The locks that a session holds on the source.
 #[derive(Clone, Default)]
 pub struct SourceLocks {
     /// Each as the literal with which it was asked for.
@@ -21,7 +22,7 @@ pub struct SourceLocks {
 
 impl SourceLocks {
     /// Those that a statement asks for. It has the values of its parameters.
-    pub fn taken_by(statement: &[u8], mode: SqlMode) -> Result<SourceLocks> {
+    pub(crate) fn taken_by(statement: &[u8], mode: SqlMode) -> Result<SourceLocks> {
         let (tokens, mut locks) = (tokenize(statement, mode)?, SourceLocks::default());
         for call in tokens.windows(4).filter(|it| it[1].token == Token::LParen) {
             if !matches!(&call[0].token, Token::Word(it) if it.value.eq_ignore_ascii_case("get_lock"))
@@ -40,10 +41,12 @@ impl SourceLocks {
         Ok(locks)
     }
 
+    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.names.is_empty() && !self.has_others
     }
 
+    /// Adds those of another statement.
     pub fn add(&mut self, other: &SourceLocks) {
         self.has_others |= other.has_others || self.names.len() + other.names.len() > NAMES_MAX;
         let room = NAMES_MAX.saturating_sub(self.names.len());
