@@ -188,3 +188,9 @@ impl From<base::codec::DecodeError> for Error {
         Error::Internal(format!("a record of the SQL store cannot be decoded: {error}"))
     }
 }
+
+impl Wait {
+    pub(crate) fn without_skip(self) -> Wait {
+        if self == Wait::Skip { Wait::No } else { self }
+    }
+}

@@ -1,8 +1,8 @@
 //! Has a commit written, and finds out what became of it if no answer comes.
 
-use crate::client::Client;
 use crate::client::holder::Holder;
 use crate::client::holder_state::Phase;
+use crate::client::node::Client;
 use crate::layout::HolderId;
 use crate::message::{Reply, Request, Submission};
 use crate::{Committed, Error, Result};

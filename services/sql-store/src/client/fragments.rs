@@ -11,17 +11,17 @@
 //!
 //! The sender's pin keeps the snapshot's versions, so the sender checks that pin after each answer.
 
-use crate::client::{Client, snapshots};
-use crate::layout::{self, BUCKET, Field, fields};
-use crate::{Direction, Result, Scan, Snapshot, Transaction, View, locked};
+use crate::client::node::Client;
+use crate::client::snapshots;
+use crate::layout::{BUCKET, Field, fields};
+use crate::{Direction, Result, Scan, Shard, Snapshot, Transaction, View, layout, locked};
 use base::KeyRange;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use handle::peers::Peers;
-use kit::metrics::{Counter, Registry};
 use kit::resources::memory::Charge;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 const SERVICE: &str = "sql-fragments";
@@ -33,15 +33,6 @@ const PIECES_AT_ONCE: usize = 8;
 const PIECES_AHEAD: usize = 64;
 /// A piece takes no further step while this much of its answers waits to be read.
 const WAITING_BYTES: usize = 1 << 20;
-
-/// Keys that lie in one shard.
-#[derive(Clone, Debug)]
-pub struct Shard {
-    /// The keys.
-    pub keys: KeyRange,
-    /// The node that leads it, if that is known.
-    pub leader: Option<u64>,
-}
 
 /// The result of one step.
 pub struct Step {
@@ -72,15 +63,6 @@ pub enum Part {
         /// What the fragment has computed.
         answer: Bytes,
     },
-}
-
-/// A node's placement for tests, and its metrics.
-pub(crate) struct Fragments {
-    placement: Mutex<Vec<Shard>>,
-    answered: Counter,
-    failed: Counter,
-    sent_bytes: Counter,
-    received_bytes: Counter,
 }
 
 struct Piece {
@@ -123,30 +105,6 @@ struct StepRequest {
 
 fields!(StepRequest: snapshot, keys, fragment);
 fields!(Step: answer, resume);
-
-impl Fragments {
-    pub fn new(registry: &Registry) -> Fragments {
-        let steps = |outcome| {
-            let help = "Steps of queries that this node has asked other nodes to run.";
-            registry.counter("underpin_sql_fragments_total", help, &[("outcome", outcome)])
-        };
-        let bytes = |direction| {
-            let help = "Bytes of the steps of queries that this node has asked other nodes to run.";
-            registry.counter("underpin_sql_fragment_bytes_total", help, &[("direction", direction)])
-        };
-        Fragments {
-            placement: Mutex::default(),
-            answered: steps("answered"),
-            failed: steps("failed"),
-            sent_bytes: bytes("sent"),
-            received_bytes: bytes("received"),
-        }
-    }
-
-    pub fn place(&self, shards: Vec<Shard>) {
-        *locked(&self.placement) = shards;
-    }
-}
 
 /// The shards of a range in the order of their keys, each clipped to the range. They may be stale.
 pub(crate) async fn shards(client: &Client, range: &KeyRange) -> Result<Vec<Shard>> {

@@ -1,18 +1,20 @@
 //! A node's side of a holder: its requests for locks and ids.
 
 use crate::client::holder_state::{Deferred, HolderState, Lease, Phase};
-use crate::client::{Client, snapshots};
-use crate::layout::{self, HolderId, Unused};
+use crate::client::node::Client;
+use crate::client::snapshots;
+use crate::layout::{HolderId, Unused};
 use crate::lock::spilled::SpilledLocks;
 use crate::lock::{LockSet, Target};
 use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
 };
-use crate::{Error, KeyRange, Mode, Result, Snapshot, Wait, locked};
+use crate::{Error, KeyRange, Mode, Result, Snapshot, Wait, layout, locked};
 use base::ClusterVersion;
 use bytes::Bytes;
 use handle::Pending;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 /// The most targets in one call. With keys of the greatest length that is 30 MiB.

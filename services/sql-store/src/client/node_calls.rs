@@ -1,7 +1,7 @@
 //! Answers the calls that every node gets, and asks the other nodes who they are.
 
-use crate::client::Client;
 use crate::client::holder_state::HolderState;
+use crate::client::node::Client;
 use crate::layout::{Field, HolderId};
 use crate::lock::listing::{Listed, LockHolder, LockList};
 use crate::message::nodes::{NodeRequest, SERVICE, ask_all};

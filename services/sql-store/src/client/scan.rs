@@ -1,11 +1,15 @@
 //! Reads a range page by page, and lays the tail and the transaction's own writes over it.
 
-use crate::client::tail::{Block, Cached, Mark, Overlay};
-use crate::client::{Client, Pin, versions};
-use crate::layout::{self, BUCKET, Field, Row, Version, merge, size};
+use crate::client::node::{Client, Pin};
+use crate::client::tail::Block;
+use crate::client::tail::Cached;
+use crate::client::tail::{Mark, Overlay};
+use crate::client::versions;
+use crate::layout::{BUCKET, Field, Row, Version, merge, size};
 use crate::lock::Target;
-use crate::locked;
-use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View};
+use crate::{
+    Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View, layout, locked,
+};
 use base::KeyRange;
 use bytes::{Buf, Bytes};
 use handle::Pending;

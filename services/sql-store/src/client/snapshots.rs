@@ -5,21 +5,12 @@
 //! who arrive during it share the next one, which begins after their arrival and so has every commit
 //! that was acknowledged before.
 
-use crate::client::{Client, Taken};
+use crate::client::node::{Client, Pin, Snapshots, Taken};
 use crate::message::{DeferredLocks, Reading, Reply, Request};
 use crate::{Result, Snapshot, locked};
 use handle::Pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-
-#[derive(Default)]
-pub struct Snapshots {
-    calls_begun: AtomicU64,
-    /// The number and the result of the last shared call. Whoever calls holds the lock.
-    last_call: tokio::sync::Mutex<Option<(u64, Result<()>)>>,
-    /// Held while the node asks for what answers have left out.
-    catching_up: tokio::sync::Mutex<()>,
-}
+use std::sync::atomic::Ordering::SeqCst;
 
 /// A request, and the locks to take before it.
 pub type Question = (Request, Option<DeferredLocks>);
@@ -83,4 +74,14 @@ async fn ask(client: &Arc<Client>, question: Option<Question>) -> Result<(Snapsh
     let snapshot = update.snapshot;
     locked(&client.tail).learn(update)?;
     Ok((snapshot, reply.map_or(Reply::Done, |reply| *reply)))
+}
+
+/// A snapshot with every commit that has been acknowledged.
+pub async fn take(client: &Arc<Client>) -> Result<Pin> {
+    loop {
+        refresh(client).await?;
+        if let Some(pin) = client.pin_newest() {
+            return Ok(pin);
+        }
+    }
 }

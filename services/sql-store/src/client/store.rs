@@ -1,12 +1,15 @@
 //! The entry point: one [`Store`] on each node.
 
+use crate::client::node::Client;
 use crate::client::route::Route;
-use crate::client::{Client, fragments, node_calls};
+use crate::client::{fragments, node_calls};
 use crate::layout::{BUCKET, HEAD, Unused, data_range, feed};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
-use crate::{FeedEntry, Isolation, Options, Result, Session, Snapshot, Transaction};
-use crate::{LockList, QueueWatch, Scan, Shard, Step};
+use crate::{
+    FeedEntry, Isolation, LockList, Options, QueueWatch, Result, Scan, Session, Shard, Snapshot,
+    Step, Transaction,
+};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::Pending;
@@ -14,11 +17,9 @@ use handle::db::Database;
 use handle::peers::Peers;
 use kit::metrics::Registry;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-
-/// See [`Store::on_deadlock`].
-pub(crate) type DeadlockHook = Box<dyn Fn(Arc<Client>, u64) -> handle::Later<()> + Send + Sync>;
 
 /// A node's access to the data of SQL. It is cheap to clone, and does nothing until it is used.
 #[derive(Clone)]

@@ -4,8 +4,9 @@
 //! a name, and a request looks at those names only when it has waited for the shorter timeout.
 
 use crate::client::holder::{Granted, Holder};
+use crate::client::owner::Owner;
 use crate::lock::Target;
-use crate::{Error, Mode, Result, Session, Wait};
+use crate::{Error, Mode, Result, Wait};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +21,7 @@ pub struct WhileHeld {
 }
 
 impl WhileHeld {
-    async fn applies(&self, session: &Session) -> Result<bool> {
+    async fn applies(&self, session: &Owner) -> Result<bool> {
         for name in &self.names {
             if session.name_holder(name).await?.is_some() {
                 return Ok(true);
@@ -32,7 +33,7 @@ impl WhileHeld {
 
 /// Does [`Holder::lock`] with the timeout that applies.
 pub async fn lock(
-    (session, holder): (&Session, &Holder),
+    (session, holder): (&Owner, &Holder),
     (targets, mode): (&[Target], Mode),
     wait: Wait,
     other: Option<&WhileHeld>,

@@ -3,15 +3,19 @@
 use crate::client::buffer::Buffer;
 use crate::client::events::EventEncoder;
 use crate::client::holder::Holder;
+use crate::client::node::{Client, Pin};
+use crate::client::owner::Owner;
 use crate::client::tail::Value;
 use crate::client::timeouts::{self, WhileHeld};
-use crate::client::{Client, Pin, commit, versions};
-use crate::layout::{self, BUCKET, HolderId, KeyWrite, fits, queue, size};
+use crate::client::{commit, snapshots, versions};
+use crate::layout::{BUCKET, HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
 use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Submission};
 use crate::staging::Stager;
-use crate::{Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap};
-use crate::{NamedLock, Result, Savepoint, Scan, Session, Snapshot, View, Wait, locked};
+use crate::{
+    Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap, NamedLock,
+    Result, Savepoint, Scan, Snapshot, View, Wait, layout, locked,
+};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::Pending;
@@ -35,7 +39,7 @@ const STEPS_LOCKED: usize = 4;
 pub struct Transaction(Arc<Shared>);
 
 struct Shared {
-    session: Session,
+    session: Owner,
     isolation: Isolation,
     state: Mutex<State>,
 }
@@ -80,7 +84,7 @@ struct State {
 }
 
 impl Transaction {
-    pub(crate) fn new(session: Session, isolation: Isolation) -> Transaction {
+    pub(crate) fn new(session: Owner, isolation: Isolation) -> Transaction {
         let (mut state, client) = (State::default(), &session.client);
         state.buffer.overflow =
             client.directory.clone().map(|it| (it, client.options.buffer_bytes));
@@ -90,7 +94,7 @@ impl Transaction {
     /// A transaction that reads a snapshot which another node has pinned.
     pub(crate) fn at_foreign_snapshot(client: Arc<Client>, snapshot: Snapshot) -> Transaction {
         let pin = Arc::new(client.pin_foreign(snapshot));
-        let txn = Session::new(client).begin(Isolation::RepeatableRead);
+        let txn = Transaction::new(Owner::new(client), Isolation::RepeatableRead);
         txn.state().pin = Some(pin);
         txn
     }
@@ -165,7 +169,7 @@ impl Transaction {
     /// Takes a snapshot that the node already has, if one is younger than `age`. It has all that
     /// the session has committed, locked or read, and at least this version of the catalog.
     pub fn reuse_snapshot(&self, age: Duration, catalog_version: u64) {
-        let Session { client, seen, .. } = &self.0.session;
+        let Owner { client, seen, .. } = &self.0.session;
         if let Some(pin) = client.reuse_snapshot(age, seen.load(Relaxed).max(catalog_version)) {
             // A transaction that has ended reports that at its next read.
             let _ = self.adopt(pin);
@@ -624,7 +628,7 @@ impl Transaction {
         holder.map(|it| it.with_locks(|held| held.iter().collect())).unwrap_or_default()
     }
 
-    pub(crate) fn session(&self) -> &Session {
+    pub(crate) fn session(&self) -> &Owner {
         &self.0.session
     }
 
@@ -659,7 +663,7 @@ impl Transaction {
         });
         match is_known.then(|| client.pin_newest()).flatten() {
             Some(pin) => Ok(pin),
-            None => Box::pin(client.take_snapshot()).await,
+            None => Box::pin(snapshots::take(client)).await,
         }
     }
 
@@ -809,7 +813,7 @@ impl Transaction {
         if let Some(pin) = self.pin_with_locks().await? {
             return self.adopt(pin);
         }
-        self.adopt(self.0.session.client.take_snapshot().await?)
+        self.adopt(snapshots::take(&self.0.session.client).await?)
     }
 
     /// The snapshot that has come with the answer about this statement's locks. The statement has asked
@@ -828,7 +832,7 @@ impl Transaction {
         if let Some(holder) = holder {
             self.confirm(&holder).await?;
         }
-        let Session { client, seen, .. } = &self.0.session;
+        let Owner { client, seen, .. } = &self.0.session;
         let is_confirmed = self.open()?.is_confirmed;
         let pin = is_confirmed.then(|| client.pin_newest()).flatten();
         Ok(pin.filter(|pin| pin.snapshot.timestamp >= seen.load(Relaxed)))

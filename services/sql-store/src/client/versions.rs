@@ -3,11 +3,11 @@
 //! If the newest version is too new, the right one is the first that was replaced after the
 //! snapshot. It was moved aside no later than it was replaced, so the reads need not be atomic.
 
+use crate::client::node::{Client, Pin, snapshot_lost};
 use crate::client::tail::Value;
-use crate::client::{Client, Pin, snapshot_lost};
 use crate::layout::undo::{Replaced, UndoReader};
-use crate::layout::{self, BUCKET, Field, Undo, Version};
-use crate::{KEY_BYTES_MAX, Result, locked};
+use crate::layout::{BUCKET, Field, Undo, Version};
+use crate::{KEY_BYTES_MAX, Result, layout, locked};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use handle::Pending;

@@ -1,6 +1,6 @@
 //! All rows of a range as one snapshot saw them, in one allocation, and the few that have changed.
 
-use super::Value;
+use super::value::Value;
 use crate::Direction;
 use crate::layout::{Row, VERSION_BYTES};
 use base::KeyRange;

@@ -3,7 +3,7 @@
 //! An insert must read its key, and a new key is in no cache. So the node remembers from which key on
 //! the shards have nothing of a table. A version that leaves the tail moves that border past itself.
 
-use super::Value;
+use super::value::Value;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};

@@ -12,12 +12,14 @@ mod ends;
 mod range_cache;
 mod row_cache;
 mod undo_cache;
+mod value;
 
 pub use block::Block;
 pub use range_cache::Cached;
+pub use value::Value;
 
 use crate::layout::positions::Positions;
-use crate::layout::{Decoded, Field, KeyWrite, VERSION_BYTES};
+use crate::layout::{Decoded, Field, KeyWrite};
 use crate::message::Update;
 use crate::{Direction, Options};
 use base::KeyRange;
@@ -51,13 +53,6 @@ pub struct Tail {
     bytes: usize,
     gauge: Gauge,
     resources: Resources,
-}
-
-/// What a key holds from a timestamp on.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Value {
-    pub timestamp: u64,
-    pub bytes: Option<Bytes>,
 }
 
 /// What a snapshot sees of the tail, at the beginning of a range.
@@ -240,12 +235,6 @@ impl Tail {
     fn check_known(&self, timestamp: u64) {
         let known = self.known_until;
         assert!(timestamp <= known, "snapshot {timestamp} is past the tail, which ends at {known}");
-    }
-}
-
-impl Value {
-    fn weight(&self, key: &[u8]) -> usize {
-        VERSION_BYTES + key.len() + self.bytes.as_ref().map_or(0, Bytes::len)
     }
 }
 

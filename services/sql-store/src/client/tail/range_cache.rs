@@ -10,7 +10,8 @@
 //! A new block takes in the other rows of those that it overlaps, so ranges that are read in any order
 //! end up as few long blocks.
 
-use super::{Block, Value};
+use super::block::Block;
+use super::value::Value;
 use crate::Direction;
 use base::KeyRange;
 use bytes::Bytes;

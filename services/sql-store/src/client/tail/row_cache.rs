@@ -11,7 +11,7 @@
 //! entry = timestamp: u64, length of the key: u16, length of the value: u32, key, value
 //! ```
 
-use super::Value;
+use super::value::Value;
 use bytes::{Buf, BufMut, Bytes};
 use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
