@@ -14,7 +14,7 @@ use sql_types::{Result, Value, key};
 
 use crate::bind::row::generated_columns;
 use crate::errors::store_error;
-use crate::exec::Run;
+use crate::exec::{self, Run};
 use crate::ir::Expr;
 use crate::layout::{Decoder, IndexLayout, Layout, index_range};
 use crate::schema::{ForeignKey, IndexId, Table};
@@ -41,7 +41,7 @@ pub fn find_orphans<'a>(
     keys: &'a [&ForeignKey],
 ) -> BoxFuture<'a, Result<Vec<Orphans>>> {
     Box::pin(async move {
-        let (run, mut checks) = (&mut Run::new(environment, &[], 0), Vec::new());
+        let (run, mut checks) = (&mut exec::start(environment, &[], 0), Vec::new());
         for key in keys {
             let columns = key.columns.iter().map(|&id| child.position(id)).collect();
             let parents = Parents::of(key, run).await?;

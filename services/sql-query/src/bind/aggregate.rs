@@ -2,43 +2,15 @@
 
 use sql_types::{Aggregate, Error, Result, Type, Value};
 
-use super::Binder;
+use super::binder::Binder;
+use super::branches::branches_for_call;
+use super::charsets::unmix;
 use super::convertible::convertible;
+use super::date_coercion::dates_for_call;
 use super::select::position;
-use crate::ir::{AggregateCall, Expr, Slot, SortKey, all_same};
-use crate::plan::Slots;
+use crate::ir::{AggregateCall, Expr, SortKey};
 use crate::syntax::tree as ast;
 use crate::values::literal_value;
-
-/// The aggregates of one query.
-#[derive(Default)]
-pub(crate) struct Aggregates {
-    pub calls: Vec<AggregateCall>,
-    /// Whether the arguments of one are being bound.
-    pub is_inside: bool,
-}
-
-impl Aggregates {
-    pub fn has(&self, slot: Slot) -> bool {
-        self.calls.iter().any(|call| call.slot == slot)
-    }
-
-    /// Returns the slot of a call's result. Equal calls share one.
-    fn add(&mut self, call: AggregateCall, slots: &mut Slots) -> Slot {
-        let same = self.calls.iter().find(|known| {
-            (&known.name, known.distinct) == (&call.name, call.distinct)
-                && known.order.is_empty()
-                && call.order.is_empty()
-                && !call.args.iter().any(|arg| arg.volatile)
-                && all_same(&known.args, &call.args)
-        });
-        same.map(|known| known.slot).unwrap_or_else(|| {
-            let slot = slots.allocate_used();
-            self.calls.push(AggregateCall { slot, ..call });
-            slot
-        })
-    }
-}
 
 impl<'a> Binder<'a> {
     pub(super) fn aggregate(&mut self, call: &'a ast::Call) -> Result<Expr> {
@@ -88,7 +60,7 @@ impl<'a> Binder<'a> {
             let separator = call.separator.as_ref().map_or(Ok(Value::from(",")), literal_value)?;
             args = convertible(&name, args, &self.origin)?;
             args.push(self.typer().constant(separator));
-            args = super::charsets::unmix(&name, args)?;
+            args = unmix(&name, args)?;
         }
         let mut types: Vec<Type> = args.iter().map(|arg| arg.ty.clone()).collect();
         if name == "count" && types.len() > 1 {
@@ -103,8 +75,8 @@ impl<'a> Binder<'a> {
         let mut args = args.into_iter().map(|arg| arg.read_as(&aggregate.ty)).collect();
         // For DISTINCT and for a window, MySQL first stores the argument in a temporary table.
         if !distinct && call.over.is_none() {
-            args = super::branches::branches_for_call(&name, &aggregate.ty, args);
-            args = super::date_coercion::dates_for_call(&name, args);
+            args = branches_for_call(&name, &aggregate.ty, args);
+            args = dates_for_call(&name, args);
         }
         Ok(AggregateCall { name, aggregate, args, distinct, order, slot: 0 })
     }

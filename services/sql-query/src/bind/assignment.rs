@@ -1,32 +1,9 @@
 //! Binds the values that are assigned to columns.
 
-use resources::memory::Charge;
-use sql_types::{Context, Error, Kind, Result, SqlMode, Type};
+use sql_types::{Error, Kind, Type};
 
-use super::scope::{Clause, Scope};
-use super::{Binder, Bindings, returned_form};
-use crate::ir::Expr;
+use crate::ir::{Expr, Op};
 use crate::schema::Table;
-use crate::syntax::statement::parse_rows;
-
-/// Parses and binds a chunk of the rows that a long INSERT has kept as text.
-pub(crate) fn bulk_rows(
-    chunk: &[u8],
-    mode: SqlMode,
-    table: &Table,
-    columns: &[usize],
-    cx: &Context,
-    bindings: &mut Bindings,
-) -> Result<(Vec<Vec<Option<Expr>>>, Charge)> {
-    let (rows, charge) = parse_rows(chunk, mode)?;
-    let (mut binder, mut bound) = (Binder::new(None, cx, bindings), Vec::new());
-    binder.scopes.enter(Scope::new(Clause::Assignment));
-    for row in &rows {
-        let values = row.iter().zip(columns).map(|(value, &at)| binder.assigned(value, table, at));
-        bound.push(values.collect::<Result<_>>()?);
-    }
-    Ok((bound, charge))
-}
 
 /// A DATE column that is copied into a wide number gets a time. A computed date does not.
 pub(crate) fn copied_form(value: Expr, column: &Type) -> Expr {
@@ -52,4 +29,14 @@ pub(crate) fn generated_column(table: &Table, at: usize) -> Error {
 
 pub(crate) fn wrong_value_count(row: usize) -> Error {
     Error::new(1136, format!("Column count doesn't match value count at row {row}"))
+}
+
+/// An ENUM or a SET that a stored function returns is assigned as its text, even to a number.
+pub(crate) fn returned_form(value: Expr) -> Expr {
+    if !matches!((&value.op, value.ty.kind), (Op::Stored(_), Kind::Enum | Kind::Set)) {
+        return value;
+    }
+    let text = Type::varchar(value.ty.characters() as u32, value.ty.collation);
+    let text = Type { coercibility: value.ty.coercibility, ..text.with_nullable(true) };
+    value.converted(&text)
 }

@@ -175,3 +175,8 @@ fn extreme_number(call: &Expr) -> Option<Expr> {
     let args = args.iter().map(|arg| arg.clone().converted(&ty)).collect();
     Some(Expr::new(Op::Call(name.to_owned(), function), args, ty))
 }
+
+/// Prepares one of the values that have the common type `to`.
+pub(super) fn shown(arg: Expr, to: &Type) -> Expr {
+    if to.is_string() { as_text(arg) } else { arg }
+}

@@ -2,11 +2,14 @@
 
 use sql_types::{Aggregate, Error, Function, Result, Type, Value};
 
-use super::Binder;
+use super::binder::Binder;
 use super::branches::{as_key, for_condition};
-use super::expression::{column_path, without_json, wrong_width};
+use super::coercion::{without_json, without_labels};
+use super::compare::wrong_width;
+use super::expression::column_path;
 use super::programs::stored_call;
 use super::scope::Field;
+use super::window::is_window_function;
 use crate::ir::{Expr, Op};
 use crate::schema::{ColumnDefault, TableName};
 use crate::syntax::tree as ast;
@@ -25,12 +28,12 @@ impl<'a> Binder<'a> {
             ("=" | "<>" | "<" | "<=" | ">" | ">=" | "<=>", [left, right]) => {
                 let (left, right) = (self.row(left)?, self.row(right)?);
                 let test = self.typer().compare(name, left, right)?;
-                Ok(self.lift_test(test))
+                Ok(self.bindings.literals.lift_test(test, &self.scopes))
             }
             ("between", _) => {
                 let args = without_json(self.expressions(args)?);
                 let test = self.typer().comparison(name, args)?;
-                Ok(self.lift_test(test))
+                Ok(self.bindings.literals.lift_test(test, &self.scopes))
             }
             ("in", [left, items @ ..]) => self.in_list(left, items),
             ("+", [date, step] | [step, date]) | ("date_add" | "adddate", [date, step])
@@ -69,7 +72,7 @@ impl<'a> Binder<'a> {
             ("any_value", [value]) => {
                 let value = self.expression(value)?;
                 let ty = Type { boolean: false, ..value.ty.clone() };
-                Ok(super::expression::without_labels(Expr::new(Op::AnyValue, vec![value], ty)))
+                Ok(without_labels(Expr::new(Op::AnyValue, vec![value], ty)))
             }
             ("grouping", [_, ..]) if self.scope().clause.allows_aggregates() => {
                 let keys = self.expressions(args)?.into_iter().map(as_key);
@@ -80,7 +83,7 @@ impl<'a> Binder<'a> {
                 Err(Error::wrong_count(name))
             }
             _ if matches!(name, "if" | "coalesce" | "default" | "values" | "grouping")
-                || super::window::is_window_function(name) =>
+                || is_window_function(name) =>
             {
                 Err(Error::syntax(format_args!("wrong use of {}", name.to_uppercase())))
             }
@@ -129,7 +132,7 @@ impl<'a> Binder<'a> {
             values.extend(row);
         }
         let test = self.typer().in_list(left, values, alternatives)?;
-        Ok(self.lift_test(test))
+        Ok(self.bindings.literals.lift_test(test, &self.scopes))
     }
 
     /// As in MySQL, an escape character that is NULL stands for the backslash.

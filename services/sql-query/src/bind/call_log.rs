@@ -3,7 +3,7 @@
 use sql_types::{Argument, Kind, Type};
 
 use super::charsets::competes;
-use super::operands::is_number;
+use super::coercion::is_number;
 
 /// One use of a function, an operator or an aggregate, by its name in lower case.
 ///

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use sql_types::{Function, Kind, Type};
+use sql_types::{Collation, Function, Kind, Type};
 
 use crate::ir::{Expr, Op};
 
@@ -132,4 +132,31 @@ pub(super) fn text_arguments(name: &str) -> Option<Range<usize>> {
         | "insert" | "sha2" => 0..1,
         _ => return None,
     })
+}
+
+/// An ENUM or a SET as a plain string, which stands for the number in its text and not its index.
+pub(super) fn without_labels(value: Expr) -> Expr {
+    if value.ty.labels.is_none() {
+        return value;
+    }
+    let ty = Type { kind: Kind::VarChar, labels: None, ..value.ty.clone() };
+    Expr::new(Op::Convert, vec![value], ty)
+}
+
+/// MySQL's CASE and BETWEEN compare a JSON value with a number as a number, and otherwise as text.
+pub(super) fn without_json(operands: Vec<Expr>) -> Vec<Expr> {
+    let plain = match operands.iter().any(|operand| operand.ty.is_numeric()) {
+        true => Type::new(Kind::Double),
+        false => Type { collation: Collation::Utf8mb4Bin, ..Type::new(Kind::LongText) },
+    };
+    let convert = |operand: Expr| {
+        let ty = plain.clone().with_nullable(operand.ty.nullable);
+        if operand.ty.kind == Kind::Json { operand.converted(&ty) } else { operand }
+    };
+    operands.into_iter().map(convert).collect()
+}
+
+/// YEAR and BIT count as numbers too.
+pub(super) fn is_number(ty: &Type) -> bool {
+    ty.is_numeric() || matches!(ty.kind, Kind::Year | Kind::Bit)
 }

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use sql_types::{Comparator, Kind, Result, Type};
+use sql_types::{Comparator, Error, Kind, Result, Type};
 
-use super::Typer;
 use super::branches::deliver;
 use super::charsets::{are_mixed, unmix};
 use super::coercion::Coercion;
 use super::convertible::convertible;
 use super::date_coercion::dates_for_call;
-use super::expression::wrong_width;
 use super::late::{is_late, lends_type};
 use super::operands::{adapts, lenient_dates};
 use super::scope::Field;
+use super::typer::Typer;
 use super::wide::list_comparator;
 use crate::ir::{CacheId, Expr, InList, Op};
 use crate::syntax::too_deep;
@@ -149,4 +148,8 @@ fn hashable_type<'e>(items: impl Iterator<Item = &'e Expr> + Clone) -> Option<&'
             || (ty.kind == first.kind && ty.collation == first.collation)
     };
     types.all(alike).then_some(first)
+}
+
+pub(super) fn wrong_width(expected: usize) -> Error {
+    Error::new(1241, format!("Operand should contain {expected} column(s)"))
 }

@@ -10,7 +10,7 @@
 use sql_types::{Charset, Comparator, Context, Error, Kind, Result, Type, Value};
 
 use super::charsets::is_in;
-use super::{Origin, Typer};
+use super::origin::Origin;
 use crate::ir::{Expr, Op};
 use crate::values::check_charset;
 
@@ -87,23 +87,6 @@ pub(super) fn check_comparable(keys: &[Expr], operands: &[&[Expr]], origin: &Ori
     Ok(())
 }
 
-/// Keeps a `call` that compares text with bytes from being true if those are not UTF-8.
-pub(super) fn without_invalid_matches(call: Expr, typer: &mut Typer) -> Result<Expr> {
-    let (text, bytes) = match call.as_call() {
-        Some(("=" | "<=>" | "like", [a, b, ..])) if may_be_invalid(b) => (a, b),
-        Some(("=" | "<=>", [a, b])) if may_be_invalid(a) => (b, a),
-        _ => return Ok(call),
-    };
-    let is_utf8 =
-        matches!(common_charset(&call.args[..2]), Some(Charset::Utf8mb3 | Charset::Utf8mb4));
-    if !is_utf8 || call.volatile || typer.origin.is_stored() {
-        return Ok(call);
-    }
-    let is_valid = typer.function("is utf8", vec![bytes.clone()])?;
-    let is_null = typer.function("isnull", vec![text.clone()])?;
-    Ok(Expr::logical(Op::And, vec![call, Expr::logical(Op::Or, vec![is_valid, is_null])]))
-}
-
 /// Fails if a literal is part of an operand that gets a character set which cannot hold it.
 /// `target` is that set with the code of the error, if `expr` is part of such an operand.
 pub(super) fn check_literals(expr: &Expr, target: Option<(Charset, u16)>) -> Result<()> {
@@ -146,12 +129,12 @@ fn mix_code(count: usize) -> u16 {
     }
 }
 
-fn may_be_invalid(operand: &Expr) -> bool {
+pub(super) fn may_be_invalid(operand: &Expr) -> bool {
     let is_invalid = |value: &Value| value.as_bytes().is_some_and(|it| str::from_utf8(it).is_err());
     is_in(operand, Charset::Binary) && operand.as_constant().is_none_or(is_invalid)
 }
 
-fn common_charset(operands: &[Expr]) -> Option<Charset> {
+pub(super) fn common_charset(operands: &[Expr]) -> Option<Charset> {
     let strings = operands.iter().map(|operand| &operand.ty).filter(|ty| ty.is_string());
     let common = Type::unify(&strings.cloned().collect::<Vec<_>>(), "").ok()?;
     common.is_string().then(|| common.collation.charset())

@@ -8,17 +8,19 @@ use std::sync::atomic::Ordering;
 
 use sql_types::{Error, Result};
 
-use super::Binder;
-use super::query::{Filled, common_types, different_widths, new_columns, tail_of};
-use super::scope::Scopes;
+use super::binder::Binder;
+use super::query::{common_types, different_widths, new_columns, tail_of};
+use super::scope::{Scopes, duplicate_alias};
 use super::select::Tail;
-use super::table::rename;
+use super::source::{Filled, rename};
+use super::table::is_mergeable;
 use crate::ir::{
     Alternatives, Block, CacheId, Expr, Item, Joined, Node, Op, Operator, Recursive, Rows, Subquery,
 };
 use crate::plan::append;
 use crate::session::ResultColumn;
-use crate::syntax::tree::{self as ast, SetOperator};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::SetOperator;
 
 /// The common table expressions in sight, innermost last.
 #[derive(Default)]
@@ -53,7 +55,7 @@ impl<'a> Ctes<'a> {
         for definition in &with.tables {
             let name = &definition.alias.name;
             if self.0[first..].iter().any(|cte| cte.definition.alias.name == *name) {
-                return Err(super::from::duplicate_alias(name));
+                return Err(duplicate_alias(name));
             }
             self.0.push(Cte {
                 definition,
@@ -78,7 +80,7 @@ impl<'a> Binder<'a> {
             let (block, dependencies) = self.tracked(|binder| binder.definition(at))?;
             let is_private =
                 self.is_read_once(at) && !dependencies.volatile && block.limit.is_none();
-            if is_private || super::table::is_mergeable(&block, &dependencies) {
+            if is_private || is_mergeable(&block, &dependencies) {
                 return self.derived(block, dependencies, alias, "").map(Some);
             }
             self.ctes.0[at].state =

@@ -2,11 +2,12 @@
 //!
 //! The argument itself stays as it is, so that it still matches a key of GROUP BY or of an index.
 
-use sql_types::{DateReading, Function, Kind, Result, Type};
+use sql_types::{DateReading, Function, Kind, Type};
 
 use super::coercion::{compares, text_arguments};
-use super::{Origin, Typer};
+use super::origin::Origin;
 use crate::ir::{Expr, Op};
+use crate::stack::with_stack;
 
 const OPERATORS: [&str; 7] = ["=", "<>", "<", "<=", ">", ">=", "<=>"];
 
@@ -28,17 +29,6 @@ pub(super) fn dates_for_function(name: &str, args: Vec<Expr>, origin: &Origin) -
     }
 }
 
-/// For `<=>`, a refused date equals nothing, not even NULL.
-pub(super) fn unless_refused(equality: Expr, typer: &mut Typer) -> Result<Expr> {
-    let mut conditions = vec![equality.clone()];
-    for mark in equality.args.iter().filter(|it| may_become_null(it)) {
-        let is_accepted = Expr::new(Op::Present, vec![mark.clone()], Type::boolean().not_null());
-        let was_null = typer.function("isnull", mark.args.clone())?;
-        conditions.push(Expr::logical(Op::Or, vec![is_accepted, was_null]));
-    }
-    Ok(if conditions.len() > 1 { Expr::logical(Op::And, conditions) } else { equality })
-}
-
 /// Marks the sides of a comparison in which a refused date is skipped by COALESCE, but otherwise
 /// stays what it is.
 pub(super) fn dates_without_nulls(name: &str, sides: Vec<Expr>) -> Vec<Expr> {
@@ -50,7 +40,7 @@ pub(super) fn dates_without_nulls(name: &str, sides: Vec<Expr>) -> Vec<Expr> {
 }
 
 /// A volatile conditional does not count, since it must not be evaluated twice.
-fn may_become_null(mark: &Expr) -> bool {
+pub(super) fn may_become_null(mark: &Expr) -> bool {
     matches!(mark.op, Op::ReadDate(_)) && mark.ty.nullable && mark.ty.has_date() && !mark.volatile
 }
 
@@ -146,7 +136,7 @@ fn may_change(value: &Expr, reading: DateReading) -> bool {
         let becomes_text = |it: &Expr| it.ty.has_date() && !value.ty.has_date();
         let mut results =
             (0..value.args.len()).filter(|at| value.is_result(*at)).map(|at| &value.args[at]);
-        return results.any(|it| becomes_text(it) || super::with_stack(|| may_change(it, reading)));
+        return results.any(|it| becomes_text(it) || with_stack(|| may_change(it, reading)));
     }
     match reading {
         _ if value.is_extreme_date() => true,

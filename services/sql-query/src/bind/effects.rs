@@ -2,9 +2,14 @@
 
 use std::collections::HashMap;
 
-use sql_types::Type;
+use sql_types::{Coercibility, Collation, Context, Kind, Result, Type};
 
-use super::BoundCall;
+use super::call_log::BoundCall;
+use super::coercion::without_labels;
+use super::variables::parameter_type;
+use crate::ir::{CacheId, Expr, Op};
+use crate::session::{Session, VariableScope};
+use crate::values::variable_type;
 
 /// It covers all expressions that have been bound so far, also those of views.
 #[derive(Default)]
@@ -46,5 +51,68 @@ impl Effects {
 
     pub fn calls_functions(&self) -> bool {
         self.counts.stored > 0
+    }
+}
+
+impl Effects {
+    pub(super) fn user_variable(
+        &mut self,
+        name: &str,
+        session: &dyn Session,
+        cx: &Context,
+    ) -> Expr {
+        let name = name.to_lowercase();
+        let stored = session.user_variable(&name).map(|(_, ty)| ty);
+        let text = Type { collation: cx.collation, ..Type::new(Kind::MediumText) };
+        let ty = match (&stored, self.assigned.get(&name)) {
+            // MySQL creates the variable as a string, which also holds the fractions that follow.
+            (None, Some(assigned)) if assigned.is_integer() => text,
+            (Some(ty), _) | (None, Some(ty)) => variable_type(ty),
+            (None, None) => Type { coercibility: Coercibility::Null, ..text },
+        };
+        self.reads_variables = true;
+        let volatile = self.assigns;
+        self.counts.volatile_built_in += usize::from(volatile);
+        Expr::with_volatility(Op::UserVariable(name), Vec::new(), ty, volatile)
+    }
+
+    pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Expr {
+        // The result has the type that the variable gets.
+        let value = match &value.ty {
+            ty if ty.is_temporal() || matches!(ty.kind, Kind::Float | Kind::Bit) => {
+                let ty = variable_type(ty).with_nullable(ty.nullable);
+                value.converted(&ty)
+            }
+            _ => without_labels(value),
+        };
+        let (name, ty) = (name.to_lowercase(), value.ty.clone());
+        self.assigned.insert(name.clone(), ty.clone());
+        self.counts.volatile_built_in += 1;
+        Expr::new(Op::Assign(name), vec![value], ty)
+    }
+
+    pub(super) fn system_variable(
+        &mut self,
+        path: &[String],
+        session: &mut dyn Session,
+    ) -> Result<Expr> {
+        let path: Vec<String> = path.iter().map(|part| part.to_lowercase()).collect();
+        let (scope, name) = match &path[..] {
+            [scope, name] if scope == "global" => (VariableScope::Global, name.clone()),
+            [scope, name] if scope == "session" || scope == "local" => {
+                (VariableScope::Session, name.clone())
+            }
+            _ => (VariableScope::Default, path.join(".")),
+        };
+        self.reads_variables = true;
+        let value = session.system_variable(scope, &name)?;
+        let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
+        if ty.is_string() {
+            ty.coercibility = Coercibility::System;
+        }
+        if self.calls_functions() && scope != VariableScope::Global && !value.is_null() {
+            return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
+        }
+        Ok(Expr::constant(value, ty))
     }
 }

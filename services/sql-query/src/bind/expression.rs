@@ -1,11 +1,12 @@
 //! Binds expressions, and resolves the names in them.
 
 use sql_types::work::spend;
-use sql_types::{Collation, Error, Kind, Result, Type};
+use sql_types::{Collation, Error, Result, Type};
 
-use super::Binder;
 use super::assignment::{copied_form, generated_column, stored_form};
-use super::branches::as_text;
+use super::binder::Binder;
+use super::call::stray_interval;
+use super::compare::wrong_width;
 use super::programs::computed;
 use super::scope::{Field, Resolved, names};
 use super::search::text_match;
@@ -14,8 +15,7 @@ use crate::ir::{CacheId, Expr, Item, Op};
 use crate::schema::Table;
 use crate::stack::with_stack;
 use crate::syntax::rewrite::Edit;
-use crate::syntax::tree::{self as ast};
-use crate::syntax::{DEPTH_MAX, too_deep};
+use crate::syntax::{DEPTH_MAX, too_deep, tree as ast};
 
 /// Merged views and aliases can make an expression larger than the parser saw it.
 const HEIGHT_MAX: usize = DEPTH_MAX + 64;
@@ -87,7 +87,7 @@ impl<'a> Binder<'a> {
                 let ty = operand.ty.collate(Collation::from_name(&collate.1)?)?;
                 Ok(Expr::new(Op::Retype, vec![operand], ty))
             }
-            ast::Expr::Interval(..) => Err(super::call::stray_interval()),
+            ast::Expr::Interval(..) => Err(stray_interval()),
             ast::Expr::Case(case) => self.case(case),
             ast::Expr::Match(search) => {
                 self.privileges.session("MATCH")?;
@@ -213,39 +213,13 @@ impl<'a> Binder<'a> {
         }
         let (value, ty) = (self.expression(value)?, &table.columns[at].ty);
         self.typer().record_conversion("store", &value, ty);
-        Ok(Some(self.lift_assigned(stored_form(copied_form(value, ty), ty))))
+        Ok(Some(self.bindings.literals.lift_assigned(stored_form(copied_form(value, ty), ty))))
     }
-}
-
-/// An ENUM or a SET as a plain string, which stands for the number in its text and not its index.
-pub(super) fn without_labels(value: Expr) -> Expr {
-    if value.ty.labels.is_none() {
-        return value;
-    }
-    let ty = Type { kind: Kind::VarChar, labels: None, ..value.ty.clone() };
-    Expr::new(Op::Convert, vec![value], ty)
 }
 
 /// Returns the name of the column that `expr` is.
 pub(super) fn column_path(expr: &ast::Expr) -> Option<&[ast::Ident]> {
     if let ast::Expr::Column(path) = expr { Some(path) } else { None }
-}
-
-pub(super) fn wrong_width(expected: usize) -> Error {
-    Error::new(1241, format!("Operand should contain {expected} column(s)"))
-}
-
-/// MySQL's CASE and BETWEEN compare a JSON value with a number as a number, and otherwise as text.
-pub(super) fn without_json(operands: Vec<Expr>) -> Vec<Expr> {
-    let plain = match operands.iter().any(|operand| operand.ty.is_numeric()) {
-        true => Type::new(Kind::Double),
-        false => Type { collation: Collation::Utf8mb4Bin, ..Type::new(Kind::LongText) },
-    };
-    let convert = |operand: Expr| {
-        let ty = plain.clone().with_nullable(operand.ty.nullable);
-        if operand.ty.kind == Kind::Json { operand.converted(&ty) } else { operand }
-    };
-    operands.into_iter().map(convert).collect()
 }
 
 /// Returns an expression for the first use of `expr`, and one for later uses of the same value.
@@ -256,9 +230,4 @@ fn once(expr: Expr) -> (Expr, Expr) {
     let (id, ty) = (CacheId::new(), expr.ty.clone());
     let kept = Expr::with_volatility(Op::Kept(id), Vec::new(), ty.clone(), expr.volatile);
     (Expr::new(Op::Keep(id), vec![expr], ty), kept)
-}
-
-/// Prepares one of the values that have the common type `to`.
-pub(super) fn shown(arg: Expr, to: &Type) -> Expr {
-    if to.is_string() { as_text(arg) } else { arg }
 }

@@ -4,18 +4,19 @@ use std::sync::Arc;
 
 use sql_types::{Error, Result, Type};
 
-use super::Binder;
+use super::binder::Binder;
 use super::branches::for_condition;
 use super::folding::add_simplified;
 use super::json_table::json_table;
+use super::operands::exact_operands;
 use super::scope::{Clause, Field, ambiguous, names};
-use super::wide::exact_operands;
 use crate::ir::partition::Partitioner;
 use crate::ir::{Expr, Joined, Member, Op, Slot, SourceKind};
 use crate::schema::same_name;
 use crate::stack::with_stack;
 use crate::syntax::rewrite::Edit;
-use crate::syntax::tree::{self as ast, Factor, JoinCondition, JoinKind};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::{Factor, JoinCondition, JoinKind};
 
 /// MySQL's limit. The planner keeps sets of tables in 64 bits.
 const TABLES_MAX: usize = 61;
@@ -227,8 +228,4 @@ fn check_size(joined: &Joined) -> Result<()> {
         return Err(Error::new(1116, message));
     }
     Ok(())
-}
-
-pub(super) fn duplicate_alias(alias: &str) -> Error {
-    Error::new(1066, format!("Not unique table/alias: '{alias}'"))
 }

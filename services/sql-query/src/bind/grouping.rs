@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use sql_types::work::spend;
 use sql_types::{Error, Result, SqlMode, Type};
 
-use super::Typer;
 use super::scope::Field;
+use super::typer::Typer;
 use crate::ir::{Block, Edge, Expr, Grouping, Joined, Member, Op, Slot, slots_of};
 
 pub(super) fn complete_grouping(

@@ -4,11 +4,12 @@ use sql_types::{
     Argument, Charset, Collation, Context, Declaration, Error, Function, Kind, Result, Type, Value,
 };
 
-use super::query::Filled;
+use super::source::{Filled, rename};
 use crate::ir::{Expr, Item, JsonColumn, JsonContent, JsonRows, JsonTable, Node, Operator};
 use crate::plan::Slots;
 use crate::stack::with_stack;
-use crate::syntax::tree::{self as ast, Fallback};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::Fallback;
 use crate::values::literal_value;
 
 #[rustfmt::skip]
@@ -32,7 +33,7 @@ pub(super) fn json_table(
 ) -> Result<Filled> {
     let (first, mut items) = (slots.count(), Vec::new());
     let rows = json_rows(given, &mut items, slots, cx)?;
-    super::table::rename(&mut items, [].iter())?;
+    rename(&mut items, [].iter())?;
     let arguments = [Type::json(), Type::new(Kind::Text)].map(Argument::from);
     let extract = Function::resolve("json_extract", &arguments, cx)?;
     let (alias, slots) = (alias.to_owned(), first..first + items.len());

@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use sql_types::{Charset, Collation, Kind, Type, Value};
 
-use super::Binder;
-use super::scope::Clause;
+use super::scope::{Clause, Scopes};
 use crate::ir::{Expr, InList, Op, Term};
 
 /// The literals of the template that is being bound.
@@ -129,22 +128,21 @@ impl Guard {
     }
 }
 
-impl Binder<'_> {
+impl Literals {
     /// Lifts the literals of a comparison, a BETWEEN or an IN. Elsewhere than in WHERE and ON, it may
     /// have to be recognized as the same as another, such as a key of GROUP BY.
-    pub(super) fn lift_test(&mut self, test: Expr) -> Expr {
-        let clause = self.scopes.0.last().map(|scope| scope.clause);
-        let literals = &mut self.bindings.literals;
-        if literals.constants.is_empty() || !matches!(clause, Some(Clause::Where | Clause::On)) {
+    pub(super) fn lift_test(&mut self, test: Expr, scopes: &Scopes) -> Expr {
+        let clause = scopes.0.last().map(|scope| scope.clause);
+        if self.constants.is_empty() || !matches!(clause, Some(Clause::Where | Clause::On)) {
             return test;
         }
         match (&test.op, &test.args[..]) {
             (Op::Call(..), [column, values @ ..]) if !values.is_empty() => {
-                let lifted = [None].into_iter().chain(literals.lift_compared(column, values));
+                let lifted = [None].into_iter().chain(self.lift_compared(column, values));
                 test.with_args(lifted.collect()).unwrap_or(test)
             }
             (Op::InList(list), [column]) => {
-                let lifted = literals.lift_compared(column, &list.items).into_iter();
+                let lifted = self.lift_compared(column, &list.items).into_iter();
                 let items = lifted.zip(&list.items).map(|(new, old)| new.unwrap_or(old.clone()));
                 let (items, comparators) = (items.collect(), list.comparators.clone());
                 let list = InList { id: list.id, items, comparators, spelled_out: None };
@@ -156,14 +154,13 @@ impl Binder<'_> {
 
     /// Lifts a literal that is assigned to a column, or that is added to one or subtracted from it.
     pub(super) fn lift_assigned(&mut self, value: Expr) -> Expr {
-        let literals = &mut self.bindings.literals;
         let lifted = match value.as_call() {
             Some(("+" | "-", [column, step])) if column.as_slot().is_some() => {
                 let known = step.as_constant().filter(|_| column.ty.is_numeric());
                 let ty = known.map(|it| Type::of(it, Collation::Binary)).filter(Type::is_numeric);
-                value.with_args(vec![None, literals.lift(step, ty.map(Guard::SameType))])
+                value.with_args(vec![None, self.lift(step, ty.map(Guard::SameType))])
             }
-            _ => literals.lift(&value, Some(Guard::Any)),
+            _ => self.lift(&value, Some(Guard::Any)),
         };
         lifted.unwrap_or(value)
     }

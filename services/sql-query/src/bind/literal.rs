@@ -2,26 +2,12 @@
 
 use sql_types::{Cast, Charset, Collation, Context, Error, Function, Kind, Result, Type, Value};
 
-use super::Typer;
+use super::typer::Typer;
 use crate::indexed::has_offset;
 use crate::ir::{Expr, Op};
-use crate::syntax::tree::{self as ast, Literal};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::Literal;
 use crate::values::literal_value;
-
-/// Returns the type of a parameter. It does not depend on the value's size, so that a plan can be
-/// reused with other values.
-pub(crate) fn parameter_type(value: &Value, collation: Collation) -> Type {
-    let mut ty = Type::of(value, collation).with_nullable(true);
-    match value {
-        Value::Int(_) | Value::UInt(_) => ty.length = 21,
-        Value::Decimal(_) => ty.length = 65,
-        Value::Double(_) => ty.length = 23,
-        Value::Text(_) => ty.length = ty.length.max(16383),
-        Value::Binary(_) => ty.length = ty.length.max(65535),
-        _ => {}
-    }
-    ty
-}
 
 impl Typer<'_> {
     pub(super) fn constant(&self, value: Value) -> Expr {

@@ -4,17 +4,18 @@ use std::cmp::Ordering;
 
 use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type, Value};
 
-use super::Typer;
 use super::branches::deliver;
 use super::charsets::{prefer_first, unmix};
-use super::coercion::Coercion;
+use super::coercion::{Coercion, compares, is_number, without_json};
 use super::convertible::convertible;
-use super::date_coercion::dates_without_nulls;
-use super::expression::without_json;
-use super::late::{is_column, is_correlated, is_late, unconverted, unconverted_if_late};
+use super::date_coercion::{dates_without_nulls, is_compared_otherwise};
+use super::late::{
+    is_column, is_correlated, is_late, lends_type, unconverted, unconverted_if_late,
+};
 use super::scope::Clause;
+use super::typer::Typer;
 use super::variables::infer_unset;
-use super::wide::exact_operands;
+use super::wide::needs_exact;
 use crate::ir::{Comparison, Expr, Op};
 
 impl Typer<'_> {
@@ -110,7 +111,7 @@ impl Typer<'_> {
     /// MySQL converts either all items of IN or none, and never its left side.
     fn adapt_list(&mut self, operands: &mut [Expr]) -> Result<()> {
         let [first, items @ ..] = operands else { return Ok(()) };
-        if let Some(column) = items.iter().find(|it| super::late::lends_type(it)) {
+        if let Some(column) = items.iter().find(|it| lends_type(it)) {
             *first = unconverted(first, column);
         }
         let converts = match first.ty.kind {
@@ -141,7 +142,7 @@ impl Typer<'_> {
     pub(super) fn null_if(&mut self, a: Expr, b: Expr) -> Result<Expr> {
         let is_year =
             |value, column: &Expr| column.ty.kind == Kind::Year && adapts(value, column, self.cx);
-        if super::date_coercion::is_compared_otherwise(&[a.clone(), b.clone()]) && !a.volatile {
+        if is_compared_otherwise(&[a.clone(), b.clone()]) && !a.volatile {
             let test = self.adapted_comparison("=", vec![a.clone(), b])?;
             let ty = a.ty.clone().with_nullable(true);
             let same_if_equal = Expr::new(Op::Case, vec![test, a.clone(), Expr::null()], ty);
@@ -296,15 +297,10 @@ pub(super) fn field_operands(operands: Vec<Expr>, cx: &Context) -> Result<Vec<Ex
     prefer_first(without_json(operands.into_iter().enumerate().map(convert).collect()))
 }
 
-/// YEAR and BIT count as numbers too.
-pub(super) fn is_number(ty: &Type) -> bool {
-    ty.is_numeric() || matches!(ty.kind, Kind::Year | Kind::Bit)
-}
-
 /// A constant string that is compared with a date must be one. A computed string, such as
 /// `COALESCE(d, '')`, is read as leniently as a column.
 pub(super) fn lenient_dates(name: &str, operands: Vec<Expr>) -> Vec<Expr> {
-    if !super::coercion::compares(name) || !operands.iter().any(|it| it.ty.has_date()) {
+    if !compares(name) || !operands.iter().any(|it| it.ty.has_date()) {
         return operands;
     }
     let lenient = |operand: Expr| {
@@ -352,4 +348,18 @@ pub(super) fn known_value(name: &str, arg: &Expr, cx: &Context) -> Option<Value>
 /// Computes an expression that consists of literals and deterministic functions.
 fn folded(expr: &Expr, cx: &Context) -> Option<Value> {
     expr.computed(|_, function| function.deterministic, &cx.quiet())
+}
+
+/// Prepares a comparison of the first operand with each of the others.
+pub(super) fn exact_operands(mut operands: Vec<Expr>, typer: &mut Typer) -> Result<Vec<Expr>> {
+    let ([first, others @ ..], false) = (&mut operands[..], typer.origin.is_definition()) else {
+        return Ok(operands);
+    };
+    for other in others.iter_mut().filter(|other| needs_exact(first, other)) {
+        *other = typer.function("as exact", vec![other.clone()])?;
+    }
+    if others.iter().all(|other| needs_exact(other, first)) {
+        *first = typer.function("as exact", vec![first.clone()])?;
+    }
+    Ok(operands)
 }

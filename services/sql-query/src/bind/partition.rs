@@ -11,7 +11,8 @@ use crate::ir::{Expr, Op, Slot, slots_of};
 use crate::schema::partitioning::Source;
 use crate::schema::{Column, Table};
 use crate::syntax::statement::parse_expression;
-use crate::syntax::tree::{self as ast, Literal};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::Literal;
 
 const ARITHMETIC: &[&str] =
     &["+", "-", "*", "div", "%", "mod", "neg", "abs", "ceil", "ceiling", "floor"];

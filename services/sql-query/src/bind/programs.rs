@@ -5,7 +5,8 @@ use std::sync::Arc;
 use sql_types::{Coercibility, Context, Error, Function, Kind, Level, Result, Type};
 
 use super::assignment::stored_form;
-use super::{Effects, Privileges};
+use super::effects::Effects;
+use super::privileges::Privileges;
 use crate::ir::{Block, Expr, Op};
 use crate::programs::StoredCall;
 use crate::schema::TableName;
@@ -51,16 +52,6 @@ pub(super) fn stored_call(
 /// Only a column lends its date or time type to a constant that it is compared with.
 pub(super) fn computed(ty: Type) -> Type {
     if ty.is_temporal() { Type { coercibility: Coercibility::Numeric, ..ty } } else { ty }
-}
-
-/// An ENUM or a SET that a stored function returns is assigned as its text, even to a number.
-pub(crate) fn returned_form(value: Expr) -> Expr {
-    if !matches!((&value.op, value.ty.kind), (Op::Stored(_), Kind::Enum | Kind::Set)) {
-        return value;
-    }
-    let text = Type::varchar(value.ty.characters() as u32, value.ty.collation);
-    let text = Type { coercibility: value.ty.coercibility, ..text.with_nullable(true) };
-    value.converted(&text)
 }
 
 /// Returns the type that MySQL gives a query's item, if that is not the type of its expression.

@@ -2,29 +2,22 @@
 
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
-use super::Binder;
+use super::assignment::wrong_value_count;
+use super::binder::Binder;
 use super::convertible::{alternative, check_comparable};
 use super::scope::{Clause, Field, Scope};
 use super::select::Tail;
-use super::table::as_column;
+use super::source::{Filled, as_column, source_of};
 use crate::ir::{
     Block, Branch, Expr, Item, Joined, Node, Operator, Rows, SetOperation, Slot, Source, SourceKind,
 };
 use crate::plan::{Slots, plan_block};
 use crate::syntax::rewrite::Edit;
-use crate::syntax::too_deep;
-use crate::syntax::tree::{self as ast, Operand, QueryBody, SetOperator};
+use crate::syntax::tree::{Operand, QueryBody, SetOperator};
+use crate::syntax::{too_deep, tree as ast};
 
 /// How often the kind of operator may change in one chain of set operations.
 const SET_LEVELS_MAX: usize = 32;
-
-/// The rows of an operator that fills consecutive slots.
-pub(super) struct Filled {
-    pub node: Node,
-    pub first: Slot,
-    /// The names and types of the columns.
-    pub items: Vec<Item>,
-}
 
 impl<'a> Binder<'a> {
     pub(crate) fn query(&mut self, query: &'a ast::Query) -> Result<Block> {
@@ -178,7 +171,7 @@ impl<'a> Binder<'a> {
                 return Err(Error::syntax("each row of VALUES needs at least one value"));
             }
             if rows.first().is_some_and(|first| first.len() != row.len()) {
-                return Err(super::assignment::wrong_value_count(number));
+                return Err(wrong_value_count(number));
             }
             rows.push(row);
         }
@@ -211,35 +204,6 @@ impl<'a> Binder<'a> {
     }
 }
 
-impl Filled {
-    /// Stores the columns of a query in new slots.
-    fn of(rows: Rows, slots: &mut Slots) -> Filled {
-        let slots = slots.allocate(rows.outputs.len());
-        let items = slots.clone().zip(rows.columns).map(|(slot, column)| Item {
-            expr: Expr::slot(slot, as_column(column.ty)),
-            name: column.name,
-            table_alias: String::new(),
-            origin: column.origin,
-        });
-        let items = items.collect();
-        Filled {
-            node: rows.node.project(slots.clone().zip(rows.outputs).collect()),
-            first: slots.start,
-            items,
-        }
-    }
-
-    pub fn into_source(
-        self,
-        alias: String,
-        outer: Vec<Slot>,
-        stable: bool,
-    ) -> (Source, Vec<Field>) {
-        let kind = SourceKind::Planned { node: self.node, stable, keyed: Vec::new() };
-        source_of(kind, (self.first, self.items), alias, outer)
-    }
-}
-
 /// Returns the first of the slots that it allocates, and the columns.
 pub(super) fn new_columns(
     names: impl Iterator<Item = String>,
@@ -249,21 +213,6 @@ pub(super) fn new_columns(
     let slots = slots.allocate(types.len());
     let exprs = slots.clone().zip(types).map(|(slot, ty)| Expr::slot(slot, as_column(ty)));
     (slots.start, exprs.zip(names).map(|(expr, name)| Item::computed(expr, name)).collect())
-}
-
-/// Makes a table whose columns are `items`, in the slots from `first` on.
-fn source_of(
-    kind: SourceKind,
-    (first, items): (Slot, Vec<Item>),
-    alias: String,
-    outer: Vec<Slot>,
-) -> (Source, Vec<Field>) {
-    let slots = first..first + items.len();
-    let fields = items.into_iter().enumerate().map(|(ordinal, item)| {
-        Field::new(Item { table_alias: alias.clone(), ..item }, "", ordinal)
-    });
-    let fields = fields.collect();
-    (Source { alias, slots, outer, keys: Vec::new(), kind }, fields)
 }
 
 /// Returns how deeply the operators of a chain of set operations nest.

@@ -4,17 +4,21 @@
 
 use std::sync::Arc;
 
+use resources::memory::Charge;
 use sql_types::{Context, Kind, Result, SqlMode, Type};
 
+use super::binder::Binder;
+use super::bindings::Bindings;
+use super::call_log::BoundCall;
 use super::convertible::check_literals;
 use super::forms::FormCheck;
+use super::origin::Text;
 use super::scope::{Clause, Scope};
-use super::table::table_fields;
-use super::{Binder, Bindings, BoundCall, Text};
+use super::source::table_fields;
 use crate::indexed::{may_differ, neutral, outside_utc};
 use crate::ir::{Expr, JsonKey, Op, slots_of};
 use crate::schema::Table;
-use crate::syntax::statement::parse_expression;
+use crate::syntax::statement::{parse_expression, parse_rows};
 
 /// What [`describe_expression`] found.
 #[derive(Clone, Debug)]
@@ -136,4 +140,23 @@ pub(super) fn json_keys(
         }
     }
     keys
+}
+
+/// Parses and binds a chunk of the rows that a long INSERT has kept as text.
+pub(crate) fn bulk_rows(
+    chunk: &[u8],
+    mode: SqlMode,
+    table: &Table,
+    columns: &[usize],
+    cx: &Context,
+    bindings: &mut Bindings,
+) -> Result<(Vec<Vec<Option<Expr>>>, Charge)> {
+    let (rows, charge) = parse_rows(chunk, mode)?;
+    let (mut binder, mut bound) = (Binder::new(None, cx, bindings), Vec::new());
+    binder.scopes.enter(Scope::new(Clause::Assignment));
+    for row in &rows {
+        let values = row.iter().zip(columns).map(|(value, &at)| binder.assigned(value, table, at));
+        bound.push(values.collect::<Result<_>>()?);
+    }
+    Ok((bound, charge))
 }

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use sql_types::{Error, Result};
 
-use super::aggregate::Aggregates;
 use super::branches::as_kept;
-use super::from::duplicate_alias;
-use super::window::Windows;
+use super::collected::{Aggregates, Windows};
+use super::privileges::Locking;
 use crate::ir::{Expr, Item, Joined, Slot, Source};
 use crate::plan::Slots;
 use crate::schema::same_name;
@@ -123,7 +122,7 @@ pub(crate) struct Scope<'a> {
     pub windows: Windows<'a>,
     pub early: Vec<(Slot, Expr)>,
     pub late: Vec<(Slot, Expr)>,
-    pub locking: super::privileges::Locking<'a>,
+    pub locking: Locking<'a>,
 }
 
 impl Scope<'_> {
@@ -328,4 +327,8 @@ impl<'a> Scopes<'a> {
             && fields.any(|other| other.item.table_alias == *table && other.database != *database);
         is_shared.then_some(database).into_iter().chain([table]).cloned().collect()
     }
+}
+
+pub(super) fn duplicate_alias(alias: &str) -> Error {
+    Error::new(1066, format!("Not unique table/alias: '{alias}'"))
 }

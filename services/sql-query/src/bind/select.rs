@@ -2,7 +2,7 @@
 
 use sql_types::{Error, Result, Type, Value};
 
-use super::Binder;
+use super::binder::Binder;
 use super::branches::for_condition;
 use super::expression::column_path;
 use super::folding::{add_simplified, fold_operands};
@@ -12,7 +12,8 @@ use crate::ir::{
     Block, Expr, Grouping, Item, Joined, Limit, Lock, OnConflict, Op, SortKey, SourceKind, Strength,
 };
 use crate::syntax::rewrite::Edit;
-use crate::syntax::tree::{self as ast, ItemName, Literal, OrderKey, SelectItem, Waiting};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::{ItemName, Literal, OrderKey, SelectItem, Waiting};
 
 const COLUMNS_MAX: usize = 4096;
 

@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use sql_types::{Comparator, Error, Result, Type};
 
-use super::expression::{without_labels, wrong_width};
-use super::{Binder, Dependencies};
+use super::binder::{Binder, Dependencies};
+use super::coercion::without_labels;
+use super::compare::wrong_width;
+use super::view::keep_stars;
 use crate::ir::{
     Alternatives, Block, CacheId, Comparison, Expr, Item, Joinable, Limit, Membership, Op,
     Operator, SourceKind, Subquery, slots_of,
 };
 use crate::plan::plan_block;
-use crate::syntax::tree::{self as ast, Factor, QueryBody};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::{Factor, QueryBody};
 
 impl<'a> Binder<'a> {
     /// Binds a subquery that stands for its only row.
@@ -36,7 +39,7 @@ impl<'a> Binder<'a> {
         self.privileges.session("a subquery")?;
         let (block, dependencies) = self.tracked(|binder| binder.query(query))?;
         if let Some(edits) = &mut self.edits {
-            super::view::keep_stars(edits, query);
+            keep_stars(edits, query);
         }
         Ok(self.has_row(block, dependencies))
     }

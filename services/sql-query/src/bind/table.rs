@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
+use super::binder::{Binder, Dependencies};
+use super::row::{generated_columns, json_keys};
 use super::scope::{Field, names};
-use super::{Binder, Dependencies};
+use super::source::{as_column, rename, table_fields};
 use crate::ir::{Block, Expr, Item, Joined, Slot, Source, SourceKind, Stored};
 use crate::layout::Layout;
 use crate::schema::{IndexState, Table, TableId, same_name};
 use crate::session::Relation;
-use crate::syntax::tree::{self as ast, HintKind, IndexHint};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::{HintKind, IndexHint};
 
 /// Each use of a merged item repeats its expression, so larger ones are computed once instead.
 const MERGED_SIZE_MAX: usize = 200;
@@ -113,13 +116,13 @@ impl<'a> Binder<'a> {
             unique.map(|index| index.parts.iter().map(|part| slots.start + part.column).collect());
         let keys = keys.collect();
         let (mut usable, forced) = apply_hints(&layout, alias, hints)?;
-        let computed = super::row::generated_columns(&table, self.cx, true)?;
+        let computed = generated_columns(&table, self.cx, true)?;
         let differing = crate::indexed::differing_columns(&computed, self.cx);
         for (index, usable) in layout.indexes.iter().zip(&mut usable) {
             *usable &= !index.parts.iter().any(|part| differing.contains(&part.column));
         }
         let stored = Stored {
-            json_keys: super::row::json_keys(&table, &computed, self.cx),
+            json_keys: json_keys(&table, &computed, self.cx),
             computed,
             usable,
             forced,
@@ -188,15 +191,6 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// The type of a column of a materialized table. A constant beside it is read as its date or time,
-/// even if its values were computed.
-pub(super) fn as_column(ty: Type) -> Type {
-    match ty.is_temporal() {
-        true => Type { coercibility: Coercibility::Implicit, ..ty },
-        false => ty,
-    }
-}
-
 /// A computed year becomes a plain number, except for the MIN or MAX of a YEAR column.
 fn materialized_type(block: &Block, item: &Expr) -> Type {
     let is_year =
@@ -231,37 +225,6 @@ fn result_key(block: &Block) -> Option<Vec<usize>> {
     let grouping = block.grouping.as_ref().filter(|grouping| grouping.rollup.is_none())?;
     let item_of = |key: &Expr| block.items.iter().position(|item| item.expr.is_same(key));
     grouping.keys.iter().map(item_of).collect()
-}
-
-/// Gives the items the listed names, if there are any, and checks that their names differ.
-pub(crate) fn rename<'n>(
-    items: &mut [Item],
-    names: impl ExactSizeIterator<Item = &'n String>,
-) -> Result<()> {
-    if names.len() != 0 && names.len() != items.len() {
-        let message = "In definition of view, derived table or common table expression, SELECT \
-                       list and column names list have different column counts";
-        return Err(Error::new(1353, message));
-    }
-    items.iter_mut().zip(names).for_each(|(item, name)| item.name.clone_from(name));
-    let mut seen = std::collections::HashSet::new();
-    match items.iter().find(|item| !seen.insert(item.name.to_lowercase())) {
-        Some(item) => Err(Error::new(1060, format!("Duplicate column name '{}'", item.name))),
-        None => Ok(()),
-    }
-}
-
-pub(crate) fn table_fields(table: &Arc<Table>, alias: &str, first: Slot) -> Vec<Field> {
-    let fields = table.columns.iter().enumerate().map(|(at, column)| {
-        let item = Item {
-            expr: Expr::slot(first + at, column.ty.clone()),
-            name: column.name.clone(),
-            table_alias: alias.to_owned(),
-            origin: Some((table.clone(), at)),
-        };
-        Field { invisible: column.invisible, ..Field::new(item, &table.name.database, at) }
-    });
-    fields.collect()
 }
 
 /// Returns which indexes may be used, and whether one of them must be.

@@ -5,16 +5,20 @@
 
 use sql_types::{Argument, Cast, Charset, Context, Error, Function, Kind, Result, SqlMode, Type};
 
-use super::branches::{branches_for_call, deliver, for_condition};
+use super::assignment::returned_form;
+use super::branches::{branches_for_call, deliver, for_condition, shown};
+use super::call_log::BoundCall;
 use super::charsets::{require_text, unmix};
 use super::coercion::cast_coercion;
-use super::convertible::{alternative, convertible, without_invalid_matches};
-use super::date_coercion::{date_for_cast, dates_for_function, unless_refused};
-use super::expression::shown;
+use super::convertible::{alternative, common_charset, convertible, may_be_invalid};
+use super::date_coercion::{date_for_cast, dates_for_function, may_become_null};
+use super::effects::Effects;
+use super::lifting::Literals;
 use super::operands::{field_operands, known_value, lenient_dates};
+use super::origin::Origin;
+use super::scope::Scopes;
 use super::variables::{infer_unset, infer_unset_arguments, read_for_call};
 use super::wide::inexact_operands;
-use super::{BoundCall, Effects, Literals, Origin, Scopes};
 use crate::ir::{Expr, Op, is_changing_number};
 use crate::syntax::tree as ast;
 
@@ -99,7 +103,7 @@ impl Typer<'_> {
 
     pub(super) fn cast(&mut self, mut value: Expr, cast: Cast) -> Result<Expr> {
         if matches!(cast, Cast::Signed | Cast::Unsigned) {
-            value = super::returned_form(value);
+            value = returned_form(value);
         }
         let mut function = Function::cast(&value.ty, cast, self.cx)?;
         if let Some((ast::RETURNING_JSON | ast::RETURNING_TEXT, _)) = value.as_call() {
@@ -168,4 +172,32 @@ impl Typer<'_> {
             self.record(name, [value, &Expr::slot(0, to.clone())]);
         }
     }
+}
+
+/// For `<=>`, a refused date equals nothing, not even NULL.
+fn unless_refused(equality: Expr, typer: &mut Typer) -> Result<Expr> {
+    let mut conditions = vec![equality.clone()];
+    for mark in equality.args.iter().filter(|it| may_become_null(it)) {
+        let is_accepted = Expr::new(Op::Present, vec![mark.clone()], Type::boolean().not_null());
+        let was_null = typer.function("isnull", mark.args.clone())?;
+        conditions.push(Expr::logical(Op::Or, vec![is_accepted, was_null]));
+    }
+    Ok(if conditions.len() > 1 { Expr::logical(Op::And, conditions) } else { equality })
+}
+
+/// Keeps a `call` that compares text with bytes from being true if those are not UTF-8.
+fn without_invalid_matches(call: Expr, typer: &mut Typer) -> Result<Expr> {
+    let (text, bytes) = match call.as_call() {
+        Some(("=" | "<=>" | "like", [a, b, ..])) if may_be_invalid(b) => (a, b),
+        Some(("=" | "<=>", [a, b])) if may_be_invalid(a) => (b, a),
+        _ => return Ok(call),
+    };
+    let is_utf8 =
+        matches!(common_charset(&call.args[..2]), Some(Charset::Utf8mb3 | Charset::Utf8mb4));
+    if !is_utf8 || call.volatile || typer.origin.is_stored() {
+        return Ok(call);
+    }
+    let is_valid = typer.function("is utf8", vec![bytes.clone()])?;
+    let is_null = typer.function("isnull", vec![text.clone()])?;
+    Ok(Expr::logical(Op::And, vec![call, Expr::logical(Op::Or, vec![is_valid, is_null])]))
 }

@@ -6,77 +6,11 @@
 //! cents, while a bare `@s` is an integer. A variable that was never set takes its type from the
 //! operands beside it, and is a binary string only as a column of a result.
 
-use sql_types::{Coercibility, Collation, Context, Kind, Result, Type};
+use sql_types::{Coercibility, Collation, Context, Kind, Type, Value};
 
 use super::coercion::text_arguments;
-use super::expression::without_labels;
-use super::{Effects, parameter_type};
-use crate::ir::{CacheId, Expr, Op, is_changing_number};
-use crate::session::{Session, VariableScope};
+use crate::ir::{Expr, Op, is_changing_number};
 use crate::values::variable_type;
-
-impl Effects {
-    pub(super) fn user_variable(
-        &mut self,
-        name: &str,
-        session: &dyn Session,
-        cx: &Context,
-    ) -> Expr {
-        let name = name.to_lowercase();
-        let stored = session.user_variable(&name).map(|(_, ty)| ty);
-        let text = Type { collation: cx.collation, ..Type::new(Kind::MediumText) };
-        let ty = match (&stored, self.assigned.get(&name)) {
-            // MySQL creates the variable as a string, which also holds the fractions that follow.
-            (None, Some(assigned)) if assigned.is_integer() => text,
-            (Some(ty), _) | (None, Some(ty)) => variable_type(ty),
-            (None, None) => Type { coercibility: Coercibility::Null, ..text },
-        };
-        self.reads_variables = true;
-        let volatile = self.assigns;
-        self.counts.volatile_built_in += usize::from(volatile);
-        Expr::with_volatility(Op::UserVariable(name), Vec::new(), ty, volatile)
-    }
-
-    pub(super) fn assignment(&mut self, name: &str, value: Expr) -> Expr {
-        // The result has the type that the variable gets.
-        let value = match &value.ty {
-            ty if ty.is_temporal() || matches!(ty.kind, Kind::Float | Kind::Bit) => {
-                let ty = variable_type(ty).with_nullable(ty.nullable);
-                value.converted(&ty)
-            }
-            _ => without_labels(value),
-        };
-        let (name, ty) = (name.to_lowercase(), value.ty.clone());
-        self.assigned.insert(name.clone(), ty.clone());
-        self.counts.volatile_built_in += 1;
-        Expr::new(Op::Assign(name), vec![value], ty)
-    }
-
-    pub(super) fn system_variable(
-        &mut self,
-        path: &[String],
-        session: &mut dyn Session,
-    ) -> Result<Expr> {
-        let path: Vec<String> = path.iter().map(|part| part.to_lowercase()).collect();
-        let (scope, name) = match &path[..] {
-            [scope, name] if scope == "global" => (VariableScope::Global, name.clone()),
-            [scope, name] if scope == "session" || scope == "local" => {
-                (VariableScope::Session, name.clone())
-            }
-            _ => (VariableScope::Default, path.join(".")),
-        };
-        self.reads_variables = true;
-        let value = session.system_variable(scope, &name)?;
-        let mut ty = parameter_type(&value, Collation::Utf8mb3GeneralCi);
-        if ty.is_string() {
-            ty.coercibility = Coercibility::System;
-        }
-        if self.calls_functions() && scope != VariableScope::Global && !value.is_null() {
-            return Ok(Expr::new(Op::SystemVariable(name, CacheId::new()), Vec::new(), ty));
-        }
-        Ok(Expr::constant(value, ty))
-    }
-}
 
 /// Gives the variables that were never set the type of the first other operand that has one.
 pub(super) fn infer_unset<'e>(operands: impl IntoIterator<Item = &'e mut Expr>, cx: &Context) {
@@ -135,4 +69,19 @@ pub(super) fn read_for_call(name: &str, result: &Type, args: Vec<Expr>) -> Vec<E
         _ => return args,
     };
     args.into_iter().map(|arg| arg.read_as(&domain)).collect()
+}
+
+/// Returns the type of a parameter. It does not depend on the value's size, so that a plan can be
+/// reused with other values.
+pub(crate) fn parameter_type(value: &Value, collation: Collation) -> Type {
+    let mut ty = Type::of(value, collation).with_nullable(true);
+    match value {
+        Value::Int(_) | Value::UInt(_) => ty.length = 21,
+        Value::Decimal(_) => ty.length = 65,
+        Value::Double(_) => ty.length = 23,
+        Value::Text(_) => ty.length = ty.length.max(16383),
+        Value::Binary(_) => ty.length = ty.length.max(65535),
+        _ => {}
+    }
+    ty
 }

@@ -13,16 +13,19 @@
 
 use sql_types::{Charset, Collation, Context, Result, SqlMode, Type, Value};
 
+use super::binder::Binder;
+use super::bindings::Bindings;
+use super::origin::{Origin, Text};
 use super::scope::{Field, Scopes};
-use super::table::rename;
-use super::{Binder, Bindings, Origin, Text};
+use super::source::rename;
 use crate::ir::{Expr, Item, Joined, ViewCheck};
 use crate::schema::{Table, View, same_name};
 use crate::session::Session;
 use crate::stack::with_stack;
 use crate::syntax::rewrite::{ColumnName, Edit, Edits};
 use crate::syntax::statement::parse_query;
-use crate::syntax::tree::{self as ast, QueryBody, SelectItem, Span};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::{QueryBody, SelectItem, Span};
 
 /// Returns the expanded query of a view that has just been defined. `session` must have the view's
 /// default database.

@@ -9,25 +9,11 @@ use sql_types::{Coercibility, Comparator, Context, Kind, Result, Type};
 use super::branches::deliver;
 use super::coercion::{Coercion, compares};
 use super::late::{is_column, is_late};
-use super::{Origin, Typer};
+use super::origin::Origin;
 use crate::ir::Expr;
 
 /// Every decimal number of this many digits has a double of its own.
 const DOUBLE_DIGITS: u32 = 15;
-
-/// Prepares a comparison of the first operand with each of the others.
-pub(super) fn exact_operands(mut operands: Vec<Expr>, typer: &mut Typer) -> Result<Vec<Expr>> {
-    let ([first, others @ ..], false) = (&mut operands[..], typer.origin.is_definition()) else {
-        return Ok(operands);
-    };
-    for other in others.iter_mut().filter(|other| needs_exact(first, other)) {
-        *other = typer.function("as exact", vec![other.clone()])?;
-    }
-    if others.iter().all(|other| needs_exact(other, first)) {
-        *first = typer.function("as exact", vec![first.clone()])?;
-    }
-    Ok(operands)
-}
 
 /// Lets a column be compared with a computed string as it is with a column of strings. The type
 /// of such a string, as that of `j->>'$.a'`, can be the same as a literal's.
@@ -81,7 +67,7 @@ pub(super) fn list_comparator(left: &Expr, item: &Type) -> Result<Comparator> {
     }
 }
 
-fn needs_exact(number: &Expr, text: &Expr) -> bool {
+pub(super) fn needs_exact(number: &Expr, text: &Expr) -> bool {
     let is_constant = || {
         matches!(text.ty.coercibility, Coercibility::Literal | Coercibility::Explicit)
             && text.is_fixed()

@@ -2,101 +2,18 @@
 
 use sql_types::{Aggregate, Comparator, Error, Kind, Result, Type};
 
-use super::Binder;
+use super::binder::Binder;
+use super::branches::shown;
 use super::call::is_interval;
 use super::convertible::alternative;
 use super::scope::Clause;
-use crate::ir::{
-    Edge, Expr, Op, Slot, SortKey, WindowCall, WindowCalls, WindowFunction, all_same, begins_with,
-};
-use crate::schema::same_name;
-use crate::syntax::too_deep;
-use crate::syntax::tree::{self as ast, Bound, Frame, FrameUnits, Over, Window};
-
-const WINDOWS_MAX: usize = 32;
+use crate::ir::{Edge, Expr, Op, SortKey, WindowCall, WindowFunction};
+use crate::syntax::tree as ast;
+use crate::syntax::tree::{Bound, Frame, FrameUnits, Over};
 
 pub(super) fn is_window_function(name: &str) -> bool {
     matches!(name, "row_number" | "rank" | "dense_rank" | "percent_rank" | "cume_dist" | "ntile")
         || matches!(name, "lag" | "lead" | "first_value" | "last_value" | "nth_value")
-}
-
-/// A window with what it inherits from named windows.
-#[derive(Default)]
-struct Specification<'a> {
-    partition: &'a [ast::Expr],
-    order: &'a [ast::OrderKey],
-    frame: Option<&'a Frame>,
-}
-
-/// The windows of one query.
-#[derive(Default)]
-pub(crate) struct Windows<'a> {
-    /// Its WINDOW clause.
-    pub named: &'a [(String, Window)],
-    pub groups: Vec<WindowCalls>,
-    /// Whether a call of a window function is being bound.
-    pub is_inside: bool,
-}
-
-impl<'a> Windows<'a> {
-    pub fn has(&self, slot: Slot) -> bool {
-        self.groups.iter().flat_map(|window| &window.calls).any(|call| call.slot == slot)
-    }
-
-    fn add(&mut self, call: WindowCall, partition: Vec<Expr>, order: Vec<SortKey>) -> Result<()> {
-        let same = self.groups.iter_mut().find(|known| {
-            all_same(&known.partition, &partition)
-                && known.order.len() == order.len()
-                && begins_with(&known.order, &order)
-        });
-        match same {
-            Some(known) => known.calls.push(call),
-            None => self.groups.push(WindowCalls { partition, order, calls: vec![call] }),
-        }
-        if self.groups.len() > WINDOWS_MAX {
-            return Err(too_deep("different windows in one query", WINDOWS_MAX));
-        }
-        Ok(())
-    }
-
-    fn named_window(&self, name: &str, depth: usize) -> Result<Specification<'a>> {
-        if depth > WINDOWS_MAX {
-            return Err(Error::new(3580, "There is a circularity in the window dependency graph."));
-        }
-        match self.named.iter().find(|(known, _)| same_name(known, name)) {
-            Some((_, spec)) => self.specification(spec, depth + 1),
-            None => Err(Error::new(3579, format!("Window name '{name}' is not defined."))),
-        }
-    }
-
-    fn specification(&self, spec: &'a Window, depth: usize) -> Result<Specification<'a>> {
-        let mut window = Specification { partition: &spec.partition, ..Specification::default() };
-        if let Some(base) = &spec.base {
-            window = self.named_window(base, depth)?;
-            if !spec.partition.is_empty() {
-                let message = "A window which depends on another cannot define partitioning.";
-                return Err(Error::new(3581, message));
-            }
-            if window.frame.is_some() {
-                let message = format!(
-                    "Window '{base}' has a frame definition, so cannot be referenced by another \
-                     window."
-                );
-                return Err(Error::new(3582, message));
-            }
-            if !window.order.is_empty() && !spec.order.is_empty() {
-                let message = format!(
-                    "A window cannot inherit '{base}' since both contain an ORDER BY clause."
-                );
-                return Err(Error::new(3583, message));
-            }
-        }
-        if !spec.order.is_empty() {
-            window.order = &spec.order;
-        }
-        window.frame = spec.frame.as_ref();
-        Ok(window)
-    }
 }
 
 impl<'a> Binder<'a> {
@@ -172,8 +89,7 @@ impl<'a> Binder<'a> {
                 let result = |value| {
                     let value = alternative(value, &ty, 2, &self.origin)?;
                     let is_padded = value.ty.is_fixed_float() && !value.chooses();
-                    let value =
-                        if is_padded { super::expression::shown(value, &ty) } else { value };
+                    let value = if is_padded { shown(value, &ty) } else { value };
                     Ok::<_, Error>(value.converted(&ty))
                 };
                 args = vec![result(args[0].clone())?, distance, result(default)?];

@@ -8,14 +8,12 @@ use std::sync::Arc;
 
 use sql_types::{Error, Result, Type};
 
-use crate::bind::assignment::{
-    bulk_rows, copied_form, generated_column, stored_form, wrong_value_count,
-};
+use crate::bind::assignment::{copied_form, generated_column, stored_form, wrong_value_count};
 use crate::bind::privileges::Named;
 use crate::bind::scope::{Clause, Field, Scope, names};
 use crate::bind::select::Tail;
-use crate::bind::table::{rename, table_fields};
-use crate::bind::{Binder, returned_form};
+use crate::bind::source::{rename, table_fields};
+use crate::bind::{Binder, bulk_rows, returned_form};
 use crate::ir::{
     Block, Expr, Item, Joined, Lock, OnConflict, Slot, SourceKind, Strength, ViewCheck, slots_of,
 };

@@ -11,11 +11,13 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 use sql_types::{Accumulator, Result, Value, key, work};
 
+use super::cursor::{Advance, Cursor, Next};
 use super::fragment::{PARTIAL_VALUES, Reduction};
 use super::memory::{Reservation, row_bytes};
+use super::run::{Run, VALUE_WORK};
+use super::scan::reducing;
 use super::simple::Replay;
 use super::sorter::Sorter;
-use super::{Advance, Cursor, Next, Run, VALUE_WORK};
 use crate::ir::{AggregateCall, Aggregation, Expr, Grouping, slots_of};
 
 const USER: &str = "the values of one group";
@@ -261,7 +263,7 @@ impl<'p> AggregateCursor<'p> {
     pub fn new(plan: &'p Aggregation) -> AggregateCursor<'p> {
         AggregateCursor {
             plan,
-            input: Cursor::reducing(&plan.input, Reduction::Groups(plan)),
+            input: reducing(&plan.input, Reduction::Groups(plan)),
             phase: if plan.sorted { Phase::Streaming } else { Phase::Hashing },
             open: Vec::new(),
             open_key: Vec::new(),

@@ -5,15 +5,15 @@
 //! to those nodes as a fragment, and they run the same loop.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use sql_store::{Part, Pieces};
 use sql_types::Result;
 
-use super::Run;
 use super::fragment::{Received, Reduction, Remote, is_portable};
+use super::run::Run;
+use super::selection::Selection;
 use crate::errors::store_error;
-use crate::ir::{Expr, Op, Scan, Slot, slots_of};
-use crate::layout::{Decoder, PRIMARY, entry_columns};
+use crate::ir::{Expr, Op, Scan, slots_of};
+use crate::layout::PRIMARY;
 
 /// A scan with a limit is likely to end soon, so it reads so many pages before it asks other nodes.
 const LIMITED_PAGES: usize = 4;
@@ -34,44 +34,6 @@ pub(super) struct BulkScan<'p> {
     received: Received,
     /// The stored rows behind the current page or answer.
     rows_read: usize,
-}
-
-/// What is done with each stored row, on whichever node it is read.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Selection {
-    /// The slot of the table's first column.
-    first: Slot,
-    /// Whether the rows are the entries of a secondary index.
-    is_index: bool,
-    pub condition: Option<Expr>,
-    /// For the columns that the condition reads, and for the others.
-    tested: Decoder,
-    others: Decoder,
-}
-
-impl Selection {
-    /// Puts a stored row into the slots, unless it fails the condition.
-    #[inline]
-    pub fn accepts(&self, mut data: Bytes, run: &mut Run<'_>) -> Result<bool> {
-        if self.is_index {
-            entry_columns(&mut data)?;
-        }
-        if let Some(condition) = &self.condition {
-            self.tested.decode(&data, &mut run.slots[self.first..])?;
-            if !run.is_true(condition)? {
-                return Ok(false);
-            }
-        }
-        self.others.decode(&data, &mut run.slots[self.first..]).map(|()| true)
-    }
-
-    /// Returns the slots that it fills, in ascending order.
-    pub fn slots(&self) -> Vec<Slot> {
-        let positions = self.tested.positions().chain(self.others.positions());
-        let mut slots: Vec<Slot> = positions.map(|at| self.first + at).collect();
-        slots.sort_unstable();
-        slots
-    }
 }
 
 impl<'p> BulkScan<'p> {

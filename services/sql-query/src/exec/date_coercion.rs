@@ -3,8 +3,8 @@
 use futures_util::future::BoxFuture;
 use sql_types::{Context, DateReading, DateTime, Result, Type, Value};
 
-use super::Run;
 use super::eval::Lazy;
+use super::run::Run;
 use crate::ir::{Expr, Op};
 use crate::stack::with_stack;
 

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use sql_types::work::spend;
 use sql_types::{Context, Error, Function, Result, Type, Value, convert, recode, store};
 
-use super::{Run, VALUE_WORK};
+use super::run::{Run, VALUE_WORK};
 use crate::ir::{Expr, Op};
 use crate::session::VariableScope;
 use crate::values::{check_charset, convert_keeping_bytes, variable_content, without_padding};

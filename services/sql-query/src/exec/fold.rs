@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use sql_types::Value;
 
-use super::Run;
+use super::run::Run;
 use crate::ir::{Expr, Op, Term};
 
 /// A statement that has read fewer rows would gain nothing.

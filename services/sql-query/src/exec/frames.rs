@@ -12,8 +12,8 @@ use std::ops::Range;
 
 use sql_types::{Accumulator, Aggregate, Merging, Result, Value};
 
-use super::Run;
 use super::pages::PagedRows;
+use super::run::Run;
 
 /// The widest frame that is added up from its first row, if merging is exact and if it rounds differently.
 const RECOMPUTED_ROWS_MAX: usize = 8;

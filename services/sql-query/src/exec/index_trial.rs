@@ -16,9 +16,10 @@ use resources::memory::Charge;
 use sql_store::{Direction, KeyRange, View};
 use sql_types::{Result, work};
 
-use super::Run;
-use super::ranges::{Span, optional_spans};
-use super::scan::{Found, KEYS_PER_REQUEST, RANGES_AT_ONCE};
+use super::found::Found;
+use super::ranges::{optional_scan_spans, optional_spans};
+use super::run::Run;
+use super::span::{KEYS_PER_REQUEST, RANGES_AT_ONCE, Span};
 use crate::errors::store_error;
 use crate::ir::{Probe, Scan};
 use crate::layout::{PRIMARY, successor};
@@ -317,7 +318,7 @@ pub(crate) async fn index_dive<'p>(
     most: usize,
     run: &mut Run<'_>,
 ) -> Result<Option<(&'p [Probe], Option<usize>)>> {
-    let Some(planned) = super::ranges::optional_scan_spans(scan, run).await else {
+    let Some(planned) = optional_scan_spans(scan, run).await else {
         return Ok(None);
     };
     let leader = scan.options.alternatives.first().filter(|_| scan.options.alternative_leads());

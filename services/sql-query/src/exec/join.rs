@@ -7,9 +7,10 @@ use std::collections::VecDeque;
 
 use sql_types::{Result, Value};
 
+use super::cursor::{Advance, Cursor, Next};
+use super::run::Run;
 use super::scan::{ScanCursor, prefetch};
 use super::simple::{Filter, Limited};
-use super::{Advance, Cursor, Next, Run};
 use crate::ir::{Node, Operator, Scan, Slot};
 
 const BATCH_ROWS_FIRST: usize = 8;

@@ -2,8 +2,9 @@
 
 use sql_types::{Error, Json, Kind, Result, Value, store, work};
 
+use super::cursor::{Advance, Next};
 use super::memory::{Reservation, row_bytes};
-use super::{Advance, Next, Run, VALUE_WORK};
+use super::run::{Run, VALUE_WORK};
 use crate::ir::{JsonColumn, JsonContent, JsonRows, JsonTable};
 
 pub(super) struct JsonCursor<'p> {

@@ -4,8 +4,7 @@ use bytes::Bytes;
 use sql_store::{Direction, KeyRange, View};
 use sql_types::{Result, Value};
 
-use super::Run;
-use super::ranges::{extend, pattern_prefix};
+use super::run::Run;
 use crate::errors::store_error;
 use crate::layout::{Decoder, Layout, PRIMARY, Part};
 
@@ -87,4 +86,30 @@ pub(super) async fn first_values(
         values.push(std::mem::take(&mut row[part.column]));
     }
     Ok(None)
+}
+
+pub(super) fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
+    let mut key = prefix.to_vec();
+    layout.encode_part(part, value, &mut key);
+    key
+}
+
+/// Returns bytes with which the keys of all strings that match a LIKE pattern begin: what the keys
+/// of its literal beginning have in common when different characters follow.
+pub(super) fn pattern_prefix(
+    layout: &Layout,
+    prefix: &[u8],
+    part: Part,
+    pattern: &[u8],
+) -> Vec<u8> {
+    let length = pattern.iter().position(|byte| b"%_\\".contains(byte)).unwrap_or(pattern.len());
+    let collation = layout.table.columns[part.column].ty.collation;
+    let literal = collation.steady_beginning(&pattern[..length]).trim_ascii_end();
+    let key =
+        |ending: &[u8]| extend(layout, prefix, part, &Value::string([literal, ending].concat()));
+    let mut common = key(b"");
+    for other in [key(b"\t"), key(b"z"), key("\u{fffd}".as_bytes())] {
+        common.truncate(common.iter().zip(&other).take_while(|(a, b)| a == b).count());
+    }
+    common
 }

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use sql_store::{Direction, KeyRange, View};
 use sql_types::Result;
 
-use super::Run;
-use super::ranges::Span;
-use super::scan::{Found, KEYS_PER_REQUEST};
+use super::found::Found;
+use super::run::Run;
+use super::span::{KEYS_PER_REQUEST, Span};
 use crate::errors::store_error;
 use crate::ir::{Loose, Scan};
 use crate::layout::Decoder;

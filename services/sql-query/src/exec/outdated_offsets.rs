@@ -6,9 +6,9 @@
 use sql_store::{Direction, View};
 use sql_types::{Error, Level, Result};
 
-use super::Run;
-use super::ranges::Span;
-use super::scan::Found;
+use super::found::Found;
+use super::run::Run;
+use super::span::Span;
 use crate::errors::store_error;
 use crate::ir::{Expr, Scan};
 use crate::layout::PRIMARY;

@@ -8,10 +8,12 @@ use sql_store::{Direction, Isolation, KeyRange, View};
 use sql_types::work::{self, spend};
 use sql_types::{Comparator, Kind, Result, Type, Value, key};
 
-use super::Run;
-use super::key_sets::{beside_limit, first_values, outside};
+use super::found::Found;
+use super::key_sets::{beside_limit, extend, first_values, outside, pattern_prefix};
+use super::locking::Locking;
 use super::outdated_offsets::refuse_outdated;
-use super::scan::{Found, Locking};
+use super::run::Run;
+use super::span::Span;
 use crate::errors::store_error;
 use crate::ir::{Bound, Choice, Expr, Lock, Probe, Scan, Slot};
 use crate::layout::{Layout, PRIMARY, Part};
@@ -27,15 +29,6 @@ const PROBE_BYTES_MAX: usize = 64 << 10;
 const SPLIT_KEYS_MAX: usize = 64;
 /// What a span takes beyond its two keys.
 const SPAN_BYTES: usize = 200;
-
-/// Keys of one index.
-#[derive(Clone)]
-pub(super) struct Span {
-    pub index: usize,
-    pub range: KeyRange,
-    /// Whether `range.start` is the only key that can exist in the range.
-    pub point: bool,
-}
 
 /// The memory of the spans while they are computed. Most scans have too few to be charged.
 #[derive(Default)]
@@ -475,12 +468,6 @@ fn exact_key(value: &Value, source: &Expr, column: &Type, run: &Run<'_>) -> Opti
     (!large && double(&exact) == double(value)).then_some(exact)
 }
 
-pub(super) fn extend(layout: &Layout, prefix: &[u8], part: Part, value: &Value) -> Vec<u8> {
-    let mut key = prefix.to_vec();
-    layout.encode_part(part, value, &mut key);
-    key
-}
-
 fn narrow(
     range: &mut KeyRange,
     layout: &Layout,
@@ -518,24 +505,4 @@ fn narrow(
         }
         Bound::NotNull | Bound::Except(_) => {}
     }
-}
-
-/// Returns bytes with which the keys of all strings that match a LIKE pattern begin: what the keys
-/// of its literal beginning have in common when different characters follow.
-pub(super) fn pattern_prefix(
-    layout: &Layout,
-    prefix: &[u8],
-    part: Part,
-    pattern: &[u8],
-) -> Vec<u8> {
-    let length = pattern.iter().position(|byte| b"%_\\".contains(byte)).unwrap_or(pattern.len());
-    let collation = layout.table.columns[part.column].ty.collation;
-    let literal = collation.steady_beginning(&pattern[..length]).trim_ascii_end();
-    let key =
-        |ending: &[u8]| extend(layout, prefix, part, &Value::string([literal, ending].concat()));
-    let mut common = key(b"");
-    for other in [key(b"\t"), key(b"z"), key("\u{fffd}".as_bytes())] {
-        common.truncate(common.iter().zip(&other).take_while(|(a, b)| a == b).count());
-    }
-    common
 }

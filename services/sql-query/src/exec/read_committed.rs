@@ -15,14 +15,14 @@ use futures_util::future::try_join_all;
 use sql_store::{KeyRange, Transaction, View, Wait, Writers};
 use sql_types::{Error, Result};
 
-use super::Run;
-use super::ranges::Span;
-use super::scan::{
-    Found, KEYS_PER_REQUEST, Locking, RANGES_AT_ONCE, SHORT_PAGE_ROWS, announce, with_rows,
-};
+use super::batches::announce;
+use super::found::{Found, with_rows};
+use super::locking::Locking;
+use super::run::Run;
+use super::span::{KEYS_PER_REQUEST, RANGES_AT_ONCE, SHORT_PAGE_ROWS, Span, only};
 use crate::errors::store_error;
 use crate::ir::{OnConflict, Scan};
-use crate::layout::{PRIMARY, spanning};
+use crate::layout::PRIMARY;
 
 /// MySQL's error for a lock that is taken, if the request does not wait.
 const WOULD_WAIT: u16 = 3572;
@@ -278,10 +278,6 @@ impl Page {
             self.reach = only(last.position());
         }
     }
-}
-
-pub(super) fn only(key: &Bytes) -> KeyRange {
-    spanning(key, key)
 }
 
 fn below(range: &KeyRange) -> KeyRange {

@@ -10,8 +10,6 @@
 //! have the same key, so a plain read also looks at the entries that own writes hide.
 
 mod batch;
-mod found;
-mod locking;
 mod prefetch;
 mod reader;
 
@@ -20,27 +18,28 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_store::{Isolation, Mode, Transaction, View, Wait};
-use sql_types::{Kind, Result};
+use sql_types::Result;
 
+use super::batches::announce;
 use super::bulk::BulkScan;
+use super::cursor::{Advance, Cursor, Next};
+use super::found::{Found, with_rows};
 use super::fragment::Reduction;
 use super::index_trial::{self, Intersection, Rest, Trial, row_span};
+use super::locking::Locking;
 use super::loose::LooseScan;
 use super::outdated_offsets::warn_of_outdated;
 use super::ranges::{only_key, spans};
 use super::read_committed::RangeWalk;
+use super::run::{ROW_WORK, Run};
+use super::span::KEYS_PER_REQUEST;
 use super::text_search::Search;
-use super::{Advance, Next, Run};
 use crate::errors::store_error;
-use crate::ir::{Op, Probe, Scan};
+use crate::ir::{Node, Op, Operator, Probe, Scan};
 use crate::layout::PRIMARY;
 use crate::schema::TableKind;
-pub(super) use batch::{Batches, announce};
-pub(super) use found::{Found, with_rows};
-pub(super) use locking::Locking;
 pub(super) use prefetch::prefetch;
-use reader::Reader;
-pub(super) use reader::{KEYS_PER_REQUEST, RANGES_AT_ONCE, SHORT_PAGE_ROWS};
+use reader::{Reader, may_have_large_rows};
 
 pub(super) struct ScanCursor<'p> {
     scan: &'p Scan,
@@ -269,7 +268,7 @@ impl<'p> ScanCursor<'p> {
         let skipped = self.unfetched.min(entries.len());
         self.unfetched -= skipped;
         self.ready.extend(entries.drain(..skipped));
-        sql_types::work::spend(super::ROW_WORK * count)
+        sql_types::work::spend(ROW_WORK * count)
     }
 
     /// Fetches the rows of entries where they are needed, and queues them.
@@ -466,8 +465,10 @@ impl Advance for ScanCursor<'_> {
     }
 }
 
-/// Whether the rows between two ranges may be too large to be read on the chance that it pays.
-fn may_have_large_rows(scan: &Scan) -> bool {
-    let is_large = |kind| matches!(kind, Kind::MediumText | Kind::LongText | Kind::Json);
-    scan.layout.table.columns.iter().any(|column| is_large(column.ty.kind))
+/// If `node` is a scan, other nodes may reduce its rows.
+pub(super) fn reducing<'p>(node: &'p Node, reduction: Reduction<'p>) -> Cursor<'p> {
+    match &node.operator {
+        Operator::Scan(scan) => Cursor::with_state(node, ScanCursor::new(scan).reducing(reduction)),
+        _ => Cursor::new(node),
+    }
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use sql_types::{Error, Result, Value};
 
+use super::cursor::{Advance, Cursor, Next};
 use super::memory::{Reservation, row_bytes};
+use super::run::Run;
 use super::simple::Replay;
 use super::sorter::{Sorted, Sorter};
-use super::{Advance, Cursor, Next, Run};
 use crate::ir::{CacheId, Difference, Expr, Node, Recursive, Slot};
 
 /// Streams rows while their keys fit into memory. Later rows are sorted by key to drop the

@@ -4,9 +4,11 @@ use std::borrow::Cow;
 
 use sql_types::{Result, Value};
 
+use super::cursor::{Advance, Cursor, Next};
 use super::fragment::Reduction;
+use super::run::Run;
+use super::scan::reducing;
 use super::sorter::{Sorted, Sorter};
-use super::{Advance, Cursor, Next, Run};
 use crate::ir::{Expr, Limit, Slot, Sort};
 use crate::schema::Table;
 
@@ -186,7 +188,7 @@ impl Advance for Sorting<'_> {
             let Sort { input, keys, saved, limit } = self.sort;
             let limit = run.rows_for(limit.as_ref())?;
             let reduction = limit.map_or(Reduction::None, |count| Reduction::Top(self.sort, count));
-            let mut input = Cursor::reducing(input, reduction);
+            let mut input = reducing(input, reduction);
             let (mut sorter, mut key) = (Sorter::new(&run.memory, limit), Vec::new());
             while input.next(run).await? {
                 run.put_sort_key(keys, &mut key).await?;

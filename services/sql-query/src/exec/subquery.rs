@@ -5,11 +5,13 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use sql_types::{Comparator, Context, Error, Result, Value, key, work};
+use sql_types::{Comparator, Context, Error, Result, Value, key, row, work};
 
-use super::lookup::{Builder, RowTable};
+use super::cursor::Cursor;
+use super::memo::{Key, Memo};
 use super::memory::{Reservation, row_bytes};
-use super::{Cursor, Run, VALUE_WORK};
+use super::row_table::{Builder, RowTable};
+use super::run::{Run, VALUE_WORK};
 use crate::ir::{Comparison, Expr, InList, Op, Subquery};
 
 const USER: &str = "the rows of IN, ANY or ALL";
@@ -111,6 +113,34 @@ fn set_key(row: &[Value], comparators: &[Comparator], cx: &Context) -> Result<Ve
 }
 
 impl Run<'_> {
+    /// Returns the key of the subquery's result for the current outer row, if it may be kept.
+    fn memo_key(&self, subquery: &Subquery) -> Option<Key> {
+        let bytes = || subquery.outer.iter().map(|&slot| self.slots[slot].size()).sum::<usize>();
+        (subquery.alternatives.is_memoized && bytes() <= KEY_BYTES_MAX).then(|| {
+            let mut key = Vec::new();
+            row::encode_values(&self.save(&subquery.outer), &mut key);
+            (subquery.id, key)
+        })
+    }
+
+    /// Keeps a result while there is room.
+    fn memoize(&mut self, key: Key, row: &Option<Vec<Value>>) -> Result<()> {
+        let Memo { rows, bytes, reservation, .. } = &mut self.memo;
+        let added = row_bytes(&key.1, row.as_deref().unwrap_or_default());
+        if *bytes + added > self.settings.memory_bytes_max / MEMORY_DIVISOR {
+            return Ok(());
+        }
+        *bytes += added;
+        let reservation = reservation.get_or_insert_with(|| self.memory.reserve());
+        if reservation.require(added, "the results of a subquery").is_err() {
+            // Memory is short, and the statement can do without.
+            self.memo = Memo { bytes: usize::MAX / 2, ..Memo::default() };
+            return self.session.check_cancelled();
+        }
+        rows.insert(key, row.clone());
+        Ok(())
+    }
+
     pub(super) fn in_list(&mut self, list: &InList, left: &[Value]) -> Result<Value> {
         let comparators = &list.comparators;
         if !self.sets.0.contains_key(&list.id) {
@@ -235,3 +265,9 @@ impl Run<'_> {
         Ok(set)
     }
 }
+
+/// All results together may take this share of the statement's memory.
+const MEMORY_DIVISOR: usize = 32;
+
+/// Longer outer values are not worth comparing.
+const KEY_BYTES_MAX: usize = 1024;

@@ -9,8 +9,8 @@ use sql_store::{Direction, Isolation, KeyRange, View};
 use sql_types::work::{self, spend};
 use sql_types::{Result, Value};
 
-use super::Run;
 use super::memory::Reservation;
+use super::run::Run;
 use crate::errors::store_error;
 use crate::fulltext::document::Document;
 use crate::fulltext::query::{Evidence, Operand, Operator, Phrase, Query, WordId, sum};

@@ -2,7 +2,8 @@
 
 use sql_types::Result;
 
-use super::{Advance, Next, Run};
+use super::cursor::{Advance, Next};
+use super::run::Run;
 use crate::ir::TopicScan;
 use crate::topics::{Narrowing, TopicRows};
 

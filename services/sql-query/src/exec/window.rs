@@ -5,9 +5,10 @@ use std::ops::Range;
 
 use sql_types::{Error, Result, Value, work};
 
+use super::cursor::{Advance, Cursor, Next};
 use super::frames::SlidingAggregate;
 use super::pages::PagedRows;
-use super::{Advance, Cursor, Next, Run, VALUE_WORK};
+use super::run::{Run, VALUE_WORK};
 use crate::ir::{Edge, Window, WindowCall, WindowFunction};
 
 // A kept row has these two values, then the inputs of each call, and then the saved slots.

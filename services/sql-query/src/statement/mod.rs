@@ -19,7 +19,7 @@ use crate::bind::{
     result_type, returned_form, sent_type,
 };
 use crate::dml::{bind_change, bind_insert};
-use crate::exec::{Cursor, Run};
+use crate::exec::{self, Cursor, Run};
 use crate::ir::{Block, Expr, Item, Limit, Lock, Node, Operator, Rows};
 use crate::narrow::{self, Inputs, Verdict};
 use crate::plan::assumptions::{Assumptions, Varying};
@@ -55,7 +55,7 @@ pub fn evaluate<'a>(
         let mut bindings = Bindings::new(parameter_types(parameters, cx), false);
         let expr = Binder::new(Some(&mut *environment.session), cx, &mut bindings)
             .lone_expression(&syntax)?;
-        let mut run = Run::new(environment, parameters, bindings.slots.count());
+        let mut run = exec::start(environment, parameters, bindings.slots.count());
         Ok((run.evaluate(&expr).await?, expr.ty.clone()))
     })
 }
@@ -466,7 +466,7 @@ impl Plan {
             if parameters.len() < self.parameters.len() {
                 return Err(Error::wrong_arguments("EXECUTE"));
             }
-            let run = &mut Run::new(environment, parameters, self.slot_count);
+            let run = &mut exec::start(environment, parameters, self.slot_count);
             run.has_fixed_settings = !self.may_run_programs();
             let strict = run.cx.mode.is_strict();
             run.cx.strict = strict && run.settings.stores_result;

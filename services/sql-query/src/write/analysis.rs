@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use sql_types::Result;
 
 use super::TableWriter;
-use crate::exec::Run;
+use crate::exec;
 use crate::layout::index_range;
 use crate::schema::IndexId;
 use crate::session::Environment;
@@ -21,7 +21,7 @@ impl TableWriter {
         shown: &'a [usize],
     ) -> BoxFuture<'a, Result<Analysis>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let keys = index_range(target.table().id, IndexId::PRIMARY);
             let mut sample = sample::draw(keys, effort, run).await?;
             let mut summary = Summary::new(&target.layout, shown, &mut sample, effort)?;

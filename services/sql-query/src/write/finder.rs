@@ -23,7 +23,7 @@ use sql_types::{Context, Error, Result, Value};
 
 use super::{StoredRow, TableWriter, row_hash};
 use crate::errors::store_error;
-use crate::exec::Run;
+use crate::exec::{self, Run};
 use crate::layout::{PRIMARY, successor};
 use crate::schema::Table;
 use crate::session::Environment;
@@ -177,7 +177,7 @@ impl TableWriter {
         row: &[Value],
         absent: &[usize],
     ) -> Result<Vec<Value>> {
-        let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+        let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
         let (layout, transaction) = (&target.layout, run.transaction);
         let is_known = |at: usize| !absent.contains(&at) && !row[at].is_null();
         let index = layout.indexes.iter().position(|index| {

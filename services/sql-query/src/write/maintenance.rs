@@ -12,8 +12,8 @@ use super::postings::{self, Audit};
 use super::values::Place;
 use super::{BATCH_ROWS, OWN, OnDuplicate, RowFinder, StoredRow, TableWriter, foreign};
 use crate::errors::store_error;
-use crate::exec::Run;
 use crate::exec::reads::{Entries, take};
+use crate::exec::{self, Run};
 use crate::layout::{PRIMARY, index_range, row_id_counter, spanning, successor};
 use crate::schema::{IndexId, IndexState};
 use crate::session::{Environment, Outcome};
@@ -33,7 +33,7 @@ impl TableWriter {
         first_row: u64,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            let run = &mut Run::new(environment, &[], self.slot_count);
+            let run = &mut exec::start(environment, &[], self.slot_count);
             run.cx.strict = run.cx.mode.is_strict() && on_duplicate != OnDuplicate::Ignore;
             let mut inserter = Inserter::new(self, on_duplicate, None);
             inserter.row_count = Some(rows.len() as u64);
@@ -59,7 +59,7 @@ impl TableWriter {
         finder: &'a mut RowFinder,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let mut editor = Editor::new(self);
             let mut old = None;
             if let Some(before) = before {
@@ -115,7 +115,7 @@ impl TableWriter {
         row: &[Value],
         columns: &[usize],
     ) -> Option<usize> {
-        let (run, mut computed) = (&mut Run::new(environment, &[], 0), row.to_vec());
+        let (run, mut computed) = (&mut exec::start(environment, &[], 0), row.to_vec());
         let failed = run.regenerate(&mut computed, &self.own().generated).is_err();
         let is_stale = |&at: &usize| match (&computed[at], &row[at]) {
             // Equal decimals in a document can have other digits, such as 0 and 0.00.
@@ -133,7 +133,7 @@ impl TableWriter {
         row: &[Value],
         columns: &[usize],
     ) -> Result<bool> {
-        let run = &mut Run::new(environment, &[], 0);
+        let run = &mut exec::start(environment, &[], 0);
         run.saw_irregular_date = Some(false);
         let chosen = self.own().generated.iter().filter(|(at, _)| columns.contains(at));
         run.generate(&mut row.to_vec(), &Vec::from_iter(chosen.cloned()))?;
@@ -196,7 +196,7 @@ impl TableWriter {
         lock: bool,
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
-            let run = &mut Run::new(environment, &[], 0);
+            let run = &mut exec::start(environment, &[], 0);
             let range = self.keys_after(IndexId::PRIMARY, after);
             let (transaction, view) =
                 (run.transaction, if lock { View::Newest } else { View::Snapshot });
@@ -237,7 +237,7 @@ impl TableWriter {
         limit: usize,
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
-            let run = &mut Run::new(environment, &[], 0);
+            let run = &mut exec::start(environment, &[], 0);
             let entries = self.entries_after(index, after, limit, run).await?;
             let rows = self.rows_of(&entries, View::Snapshot, run).await?;
             let with_entry = |((key, _), row): (_, Option<StoredRow>)| {
@@ -257,7 +257,7 @@ impl TableWriter {
         rows: &'a [StoredRow],
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let (layout, transaction) = (&target.layout, run.transaction);
             if let Some(index) = layout.text_indexes.iter().find(|known| known.id == index) {
                 return postings::backfill(index, rows, run).await;
@@ -295,7 +295,7 @@ impl TableWriter {
         rows: &'a [StoredRow],
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let mut images = Vec::new();
             for mut row in rows.iter().cloned() {
                 let mut columns = target.table().columns.iter().zip(&row.values);
@@ -325,7 +325,7 @@ impl TableWriter {
         environment: Environment<'a>,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let layout = &target.layout;
             let public = (1..layout.indexes.len())
                 .filter(|&at| layout.indexes[at].state == IndexState::Public);

@@ -18,8 +18,8 @@ use super::editor::{Change, Editor, Image, duplicate_entry};
 use super::values::Place;
 use super::{OWN, StoredRow, TableWriter};
 use crate::errors::store_error;
-use crate::exec::Run;
 use crate::exec::reads::{newest, take};
+use crate::exec::{self, Run};
 use crate::layout::{CHANGE_LOG, COPY_KEYS, ORIGINAL_KEYS, moved_key, row_id_counter};
 use crate::schema::{IndexId, TableId};
 use crate::session::Environment;
@@ -46,7 +46,7 @@ impl TableWriter {
         wait: Wait,
     ) -> BoxFuture<'a, Result<ChangedRows>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let transaction = run.transaction;
             let mut scan =
                 transaction.scan(range, Direction::Forward, View::Newest).expecting(limit);
@@ -77,7 +77,7 @@ impl TableWriter {
         first_row: u64,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             for (number, row) in (first_row..).zip(rows) {
                 let place = Place { number, refuses_null: false };
                 let given = target.convert_row(
@@ -104,7 +104,7 @@ impl TableWriter {
         has_row_ids: bool,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let (id, mut new_ids) = (target.table().id, None);
             if target.layout.has_row_ids() && !has_row_ids && !rows.is_empty() {
                 let first = run.transaction.next_ids(&row_id_counter(id), rows.len() as u64).await;
@@ -155,7 +155,7 @@ impl TableWriter {
         originals: &'a [Bytes],
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let (run, id) = (&mut Run::new(environment, &[], 0), self.table().id);
+            let (run, id) = (&mut exec::start(environment, &[], 0), self.table().id);
             let records =
                 Vec::from_iter(originals.iter().flat_map(|key| key_records(id, key, key)));
             let records = run.transaction.get_many(&records, View::Newest).await;

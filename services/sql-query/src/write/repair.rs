@@ -10,8 +10,8 @@ use sql_types::Result;
 
 use super::{StoredRow, TableWriter};
 use crate::errors::store_error;
-use crate::exec::Run;
 use crate::exec::reads::{Entries, newest};
+use crate::exec::{self, Run};
 use crate::schema::IndexId;
 use crate::session::Environment;
 
@@ -26,7 +26,7 @@ impl TableWriter {
         limit: usize,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         Box::pin(async move {
-            let run = &mut Run::new(environment, &[], 0);
+            let run = &mut exec::start(environment, &[], 0);
             let entries = self.entries_after(index, after, limit, run).await?;
             let last = entries.last().map(|(key, _)| key.clone());
             let suspects = self.stale_among(index, entries, View::Snapshot, run).await?;
@@ -71,7 +71,7 @@ impl TableWriter {
         rows: &'a [StoredRow],
     ) -> BoxFuture<'a, Result<Vec<StoredRow>>> {
         Box::pin(async move {
-            let (run, target) = (&mut Run::new(environment, &[], 0), self.own());
+            let (run, target) = (&mut exec::start(environment, &[], 0), self.own());
             let keys = self.unindexed(self.position_of(index)?, rows, run).await?;
             if keys.is_empty() {
                 return Ok(Vec::new());

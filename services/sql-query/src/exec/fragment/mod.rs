@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use sql_store::{Part, Pieces};
 use sql_types::{Aggregate, Error, Level, Result, Value, Warning, portable, row};
 
-use super::Run;
-use super::bulk::Selection;
+use super::run::Run;
+use super::selection::Selection;
 use crate::errors::store_error;
 use crate::ir::{Aggregation, Expr, Scan, Slot, Sort, slots_of};
 use crate::revision::REVISION;
@@ -45,17 +45,6 @@ pub(super) enum Reduction<'p> {
     Top(&'p Sort, usize),
     /// They may return groups. The scan leaves each in [`Run::partial`].
     Groups(&'p Aggregation),
-}
-
-/// For EXPLAIN ANALYZE: what one node did for a scan.
-#[derive(Clone, Default)]
-pub(crate) struct Contribution {
-    pub work: &'static str,
-    pub steps: u64,
-    pub rows_read: u64,
-    pub rows_matched: u64,
-    pub rows_sent: u64,
-    pub bytes: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -170,7 +159,13 @@ impl Remote {
         }
         if let Some(profile) = &mut run.profile {
             let nodes = &mut profile.entry(std::ptr::from_ref(scan).addr()).or_default().nodes;
-            nodes.entry(node).or_default().add(fragment.output.name(), &summary, answer.len());
+            let done = nodes.entry(node).or_default();
+            done.work = fragment.output.name();
+            done.steps += 1;
+            done.rows_read += summary.rows_read;
+            done.rows_matched += summary.rows_matched;
+            done.rows_sent += summary.rows_sent;
+            done.bytes += answer.len() as u64;
         }
         run.rows_examined += summary.rows_read;
         run.cx.record_all(summary.warnings, summary.warning_count);
@@ -310,16 +305,5 @@ impl Summary {
             warning_count: all?.try_into().ok()?,
             warnings: warnings.collect::<Option<_>>()?,
         })
-    }
-}
-
-impl Contribution {
-    fn add(&mut self, work: &'static str, summary: &Summary, bytes: usize) {
-        self.work = work;
-        self.steps += 1;
-        self.rows_read += summary.rows_read;
-        self.rows_matched += summary.rows_matched;
-        self.rows_sent += summary.rows_sent;
-        self.bytes += bytes as u64;
     }
 }

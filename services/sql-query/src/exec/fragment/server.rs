@@ -14,8 +14,9 @@ use tokio::time::{Instant, timeout};
 
 use super::{Fragment, Output, Summary, VERSION};
 use crate::errors::store_error;
-use crate::exec::Run;
+use crate::exec::cursor::Open;
 use crate::exec::memory::{Reservation, row_bytes};
+use crate::exec::run::Run;
 use crate::exec::sorter::Sorter;
 use crate::schema::{Table, TableName};
 use crate::session::{Environment, Privilege, Relation, Session, VariableScope};
@@ -51,7 +52,8 @@ async fn step(transaction: Transaction, mut scan: sql_store::Scan, sent: Bytes) 
     }
     let (session, transaction) = (&mut Detached, &transaction);
     let environment = Environment { session, transaction, context: &mut cx };
-    let run = &mut Run::new(environment, &parameters, fragment.slot_count);
+    let open: Open = |_| unreachable!("a fragment has no form for a subquery");
+    let run = &mut Run::new(environment, &parameters, fragment.slot_count, open);
     for (slot, value) in &fragment.outer {
         *run.slots.get_mut(*slot)? = value.clone();
     }

@@ -9,28 +9,27 @@
 //! The statement may turn out not to need some of the keys, so a batch never waits for a lock. It is
 //! left out instead. The statement must not write while it has a batch.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use sql_store::{Direction, Error, KeyRange, Transaction, View, Wait, Writers};
-use sql_types::{Result, Value};
+use sql_types::Result;
 
-use super::{
-    Found, KEYS_PER_REQUEST, Locking, RANGES_AT_ONCE, SHORT_PAGE_ROWS, may_have_large_rows,
-    with_rows,
-};
+use super::reader::may_have_large_rows;
 use crate::errors::store_error;
-use crate::exec::Run;
-use crate::exec::ranges::{Span, spans_for_rows};
+use crate::exec::batches::{Batch, Batches, InnerScan, OPENS_MIN};
+use crate::exec::found::{Found, with_rows};
+use crate::exec::locking::Locking;
+use crate::exec::ranges::spans_for_rows;
 use crate::exec::reads::found_points;
-use crate::ir::{Expr, OnConflict, Probe, Scan, Slot, slots_of};
+use crate::exec::run::Run;
+use crate::exec::span::{KEYS_PER_REQUEST, RANGES_AT_ONCE, SHORT_PAGE_ROWS, Span};
+use crate::ir::{OnConflict, Probe, Scan, Slot, slots_of};
 use crate::layout::{PRIMARY, spanning, successor};
 use crate::plan::key_parts;
 use crate::schema::TableKind;
 
-/// A scan gets batches once it has been opened so often. This is also the size of the first batch.
-const OPENS_MIN: usize = 16;
 /// It must have been opened for at least one in so many outer rows.
 const SPARSENESS_MAX: usize = 4;
 /// A batch has at most so many rows of the inner table.
@@ -41,74 +40,6 @@ const CONSECUTIVE_KEYS_MIN: usize = 16;
 const REQUEST_KEYS: usize = 64;
 
 type Entries = Vec<(Bytes, Bytes)>;
-
-/// The batches of one statement.
-#[derive(Default)]
-pub(crate) struct Batches {
-    /// The correlated scans by their addresses.
-    scans: BTreeMap<usize, InnerScan>,
-    /// The slots from which they compute their keys.
-    needed: BTreeSet<Slot>,
-    /// Those of them that the outer scan fills, and their values in its next rows.
-    slots: Vec<Slot>,
-    rows: Vec<Vec<Value>>,
-    /// How many rows were announced before those, and how many will be next.
-    rows_before: usize,
-    next_count: usize,
-}
-
-struct InnerScan {
-    /// The slots from which it computes its keys. There are none if it cannot have batches.
-    outer: Vec<Slot>,
-    opens: usize,
-    /// `None` until it has been opened for one of the announced rows.
-    batch: Option<Batch>,
-}
-
-/// All rows within some keys, locked as their scan would lock them. Both lists are in ascending order.
-#[derive(Default)]
-struct Batch {
-    ranges: Vec<KeyRange>,
-    rows: Vec<Found>,
-}
-
-/// Announces the first of the rows that a scan will check next. Returns how many it has announced.
-pub(in crate::exec) fn announce<'r>(
-    scan: &Scan,
-    rows: impl IntoIterator<Item = &'r Found>,
-    wanted: Option<usize>,
-    run: &mut Run<'_>,
-) -> usize {
-    let Some(batches) = run.batches.as_ref().filter(|it| !it.needed.is_empty()) else { return 0 };
-    let own = scan.first..scan.first + scan.layout.table.columns.len();
-    let slots = Vec::from_iter(batches.needed.range(own).copied());
-    if slots.is_empty() || scan.probes.iter().any(Probe::is_correlated) {
-        return 0;
-    }
-    let most = batches.next_count.max(OPENS_MIN);
-    let mut conditions = scan.filter.as_ref().map_or_else(Vec::new, Expr::conjuncts);
-    conditions.retain(|it| !it.waits && !it.volatile);
-
-    // A row that raises anything is left to the scan.
-    let (own, mut values, mut count) = (run.begin_trial(), Vec::new(), 0);
-    for row in rows {
-        count += 1;
-        let is_loaded = row.whole && row.load(scan, run).is_ok();
-        if is_loaded && conditions.iter().all(|it| run.is_true(it) == Ok(true)) {
-            values.push(run.save(&slots));
-        }
-        if values.len() >= most.min(wanted.unwrap_or(most)) {
-            break;
-        }
-    }
-    *run.cx = own;
-    let batches = run.batches.as_mut().expect("the statement has batches");
-    batches.rows_before += batches.rows.len();
-    (batches.slots, batches.rows) = (slots, values);
-    batches.next_count = (2 * most).min(KEYS_PER_REQUEST);
-    batches.scans.values_mut().for_each(|inner| inner.batch = None);
-    count
-}
 
 /// Returns the first rows of a scan that is being opened, and removes their keys from `spans`.
 pub(super) async fn take(
@@ -174,56 +105,6 @@ fn rows_per_range(scan: &Scan, wanted: Option<usize>) -> Option<usize> {
         |it| own.contains(&it) && !parts.clone().any(|part| own.start + part.column == it);
     let filters = scan.filter.as_ref().is_some_and(|it| it.reads(is_other));
     Some(if filters { SHORT_PAGE_ROWS } else { wanted.clamp(1, SHORT_PAGE_ROWS) })
-}
-
-impl Batch {
-    fn take(&self, scan: &Scan, spans: &mut Vec<Span>) -> VecDeque<Found> {
-        let mut rows = VecDeque::new();
-        let is_whole =
-            |span: &Span| self.first_keys(&span.range, scan).as_ref() == Some(&span.range);
-        // Another index may serve a long range better.
-        if !scan.options.alternatives.is_empty() && !spans.iter().all(is_whole) {
-            return rows;
-        }
-        let mut done = 0;
-        if scan.backward {
-            spans.reverse();
-        }
-        while let Some(Span { range, point, .. }) = spans.get_mut(done)
-            && let Some(keys) = self.first_keys(range, scan)
-        {
-            let first = self.rows.partition_point(|row| *row.position() < keys.start);
-            let count = self.rows[first..].iter().take_while(|it| keys.contains(it.position()));
-            let found = self.rows[first..first + count.count()].iter().cloned();
-            if scan.backward {
-                rows.extend(found.rev())
-            } else {
-                rows.extend(found)
-            }
-            if keys == *range {
-                done += 1;
-            } else if scan.backward {
-                (range.end, *point) = (Some(keys.start), false);
-            } else {
-                (range.start, *point) = (keys.end.expect("an index has an end"), false);
-            }
-        }
-        spans.drain(..done);
-        if scan.backward {
-            spans.reverse();
-        }
-        rows
-    }
-
-    /// Returns the keys with which the scan of a range begins, as far as the batch has their rows.
-    fn first_keys(&self, range: &KeyRange, scan: &Scan) -> Option<KeyRange> {
-        let count = self.ranges.partition_point(|it| match scan.backward {
-            true => Some(&it.start) < range.end.as_ref(),
-            false => it.start <= range.start,
-        });
-        let keys = self.ranges[..count].last()?.and(range);
-        (!keys.is_empty() && (!scan.backward || keys.end == range.end)).then_some(keys)
-    }
 }
 
 struct BatchReader<'a> {

@@ -8,9 +8,11 @@ use futures_util::future::try_join_all;
 use sql_store::{Transaction, View};
 use sql_types::Result;
 
-use super::{Found, SHORT_PAGE_ROWS, ScanCursor};
+use super::ScanCursor;
 use crate::errors::store_error;
+use crate::exec::found::Found;
 use crate::exec::reads::found_points;
+use crate::exec::span::SHORT_PAGE_ROWS;
 
 /// Half of the first page of a scan that is wanted only until some rows pass its filter.
 const FILTERED_STEP: usize = 8;

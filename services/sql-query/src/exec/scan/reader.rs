@@ -5,20 +5,15 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use sql_store::{Transaction, View};
-use sql_types::Result;
+use sql_types::{Kind, Result};
 
-use super::{Found, Locking};
 use crate::errors::store_error;
-use crate::exec::ranges::Span;
+use crate::exec::found::Found;
+use crate::exec::locking::Locking;
 use crate::exec::reads::{Entries, found_points};
+use crate::exec::span::{KEYS_PER_REQUEST, RANGES_AT_ONCE, SHORT_PAGE_ROWS, Span};
 use crate::ir::Scan;
 use crate::layout::{PRIMARY, successor};
-
-/// How many keys one request reads or locks, and how many ranges are read at once.
-pub(in crate::exec) const KEYS_PER_REQUEST: usize = 512;
-pub(in crate::exec) const RANGES_AT_ONCE: usize = 32;
-/// The first page of a range that is read together with others.
-pub(in crate::exec) const SHORT_PAGE_ROWS: usize = 32;
 
 pub(super) struct Reader<'p> {
     scan: &'p Scan,
@@ -211,3 +206,9 @@ impl<'p> Reader<'p> {
 
 /// Keys and values with the index that they belong to.
 type Page = (usize, Entries);
+
+/// Whether the rows between two ranges may be too large to be read on the chance that it pays.
+pub(super) fn may_have_large_rows(scan: &Scan) -> bool {
+    let is_large = |kind| matches!(kind, Kind::MediumText | Kind::LongText | Kind::Json);
+    scan.layout.table.columns.iter().any(|column| is_large(column.ty.kind))
+}

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use sql_store::{Transaction, View};
 use sql_types::{Result, Value};
 
+use super::run::Run;
 use crate::errors::store_error;
-use crate::exec::Run;
 use crate::ir::Scan;
 use crate::layout::PRIMARY;
 
 #[derive(Clone)]
-pub(in crate::exec) struct Found {
+pub(super) struct Found {
     pub key: Bytes,
     /// The stored row, or the columns in its index entry.
     pub data: Bytes,
@@ -72,7 +72,7 @@ impl Found {
 }
 
 /// Gives each row its stored value, and drops those that have none.
-pub(in crate::exec) fn with_rows(
+pub(super) fn with_rows(
     rows: Vec<Found>,
     stored: Vec<Option<Bytes>>,
 ) -> impl Iterator<Item = Found> {

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use sql_store::{Direction, Isolation, Locked, Mode, Transaction, View, Wait, Writers};
 use sql_types::Result;
 
+use super::run::Run;
+use super::span::only;
 use crate::errors::store_error;
-use crate::exec::Run;
-use crate::exec::read_committed::only;
 use crate::ir::{Lock, OnConflict, Strength};
 
 #[derive(Clone, Copy)]
-pub(in crate::exec) struct Locking {
+pub(super) struct Locking {
     pub mode: Mode,
     pub wait: Wait,
     pub gaps: bool,
