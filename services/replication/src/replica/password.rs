@@ -1,6 +1,6 @@
 //! Keeps the password of a source sealed wherever it is stored.
 
-use crate::replica::client::options::Source;
+use crate::replica::client::options::{FATAL, PASSWORD_PURPOSE, Source};
 use crate::replica::failover::fence::{self, FormerSource};
 use crate::replica::store::handle::Replica;
 use crate::replica::store::state::{BUCKET, CONFIG, Config};
@@ -10,10 +10,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sql_types::{Error, Result};
 
-const PURPOSE: &str = "source password";
-/// MySQL's number for a replica that cannot go on.
-const FATAL: u16 = 1593;
-
 /// The rows that have a source's password.
 pub const SECRETS: &[Row] = &[row::<Config>(CONFIG), row::<FormerSource>(fence::KEY)];
 
@@ -21,19 +17,10 @@ trait HasSource: Serialize + DeserializeOwned {
     fn source(&mut self) -> &mut Source;
 }
 
-impl Replica {
-    /// The text to store for a password that a statement gives.
-    pub async fn seal_password(&self, password: &str) -> Result<String> {
-        let sealed = self.secrets.seal(password, PURPOSE).await;
-        sealed.map_err(|why| Error::new(FATAL, format!("SOURCE_PASSWORD was not stored: {why}")))
-    }
-}
-
-impl Source {
-    pub(crate) fn open_password(&self) -> Result<String> {
-        let opened = self.keys.open(&self.password, PURPOSE);
-        opened.map_err(|why| Error::new(FATAL, format!("Cannot read the source's password: {why}")))
-    }
+/// The text to store for a password that a statement gives.
+pub async fn seal_password(replica: &Replica, password: &str) -> Result<String> {
+    let sealed = replica.control.secrets.seal(password, PASSWORD_PURPOSE).await;
+    sealed.map_err(|why| Error::new(FATAL, format!("SOURCE_PASSWORD was not stored: {why}")))
 }
 
 impl HasSource for Config {
@@ -49,7 +36,7 @@ impl HasSource for FormerSource {
 }
 
 const fn row<T: HasSource>(key: &'static str) -> Row {
-    Row { bucket: BUCKET, key, purpose: PURPOSE, get: get::<T>, set: set::<T> }
+    Row { bucket: BUCKET, key, purpose: PASSWORD_PURPOSE, get: get::<T>, set: set::<T> }
 }
 
 fn get<T: HasSource>(value: &[u8]) -> Option<String> {

@@ -41,18 +41,16 @@ enum Kind {
     Copier,
 }
 
-impl Replica {
-    /// Lets this node take over the receiver and the applier when they have no node.
-    pub fn supervise(self: &Arc<Self>, context: &kit::Context, open_session: OpenSession) {
-        let gauge = |name, help| context.metrics().gauge(name, help, &[]);
-        let lag = gauge(
-            "underpin_sql_replica_lag_seconds",
-            "The age of the oldest transaction that was received and is not applied yet",
-        );
-        let broken = gauge("underpin_sql_replica_broken", "Whether the replica has an error");
-        let (replica, former) = (Arc::clone(self), fence::Gauges::new(context));
-        self.db.spawn(Supervisor { replica, open_session, lag, broken, former }.run());
-    }
+/// Lets this node take over the receiver and the applier when they have no node.
+pub fn supervise(replica: &Arc<Replica>, context: &kit::Context, open_session: OpenSession) {
+    let gauge = |name, help| context.metrics().gauge(name, help, &[]);
+    let lag = gauge(
+        "underpin_sql_replica_lag_seconds",
+        "The age of the oldest transaction that was received and is not applied yet",
+    );
+    let broken = gauge("underpin_sql_replica_broken", "Whether the replica has an error");
+    let (shared, former) = (Arc::clone(replica), fence::Gauges::new(context));
+    replica.db.spawn(Supervisor { replica: shared, open_session, lag, broken, former }.run());
 }
 
 impl Supervisor {
@@ -74,7 +72,7 @@ impl Supervisor {
             )
             .await;
         };
-        self.replica.task.run(has_source, roles).await;
+        self.replica.control.task.run(has_source, roles).await;
     }
 
     /// Runs a role whenever it is started.
@@ -89,9 +87,9 @@ impl Supervisor {
     /// Waits until the role's run is another than `current`. None begins while the replica is paused.
     async fn next_run(&self, kind: Kind, current: Option<u64>) -> Config {
         loop {
-            if let Ok(Some(config)) = self.replica.config().await
+            if let Ok(Some(config)) = self.replica.control.config().await
                 && kind.run(&config) != current
-                && (current.is_some() || !self.replica.is_paused().await.unwrap_or(true))
+                && (current.is_some() || !self.replica.control.is_paused().await.unwrap_or(true))
             {
                 return config;
             }
@@ -106,7 +104,7 @@ impl Supervisor {
         let mut backoff = base::Backoff::new(POLL / 2, Duration::from_secs(longest.max(1)));
         let mut evictions = 0;
         loop {
-            while !replica.task.is_certain() {
+            while !replica.control.task.is_certain() {
                 db.sleep(POLL).await;
             }
             let began = db.now();
@@ -119,7 +117,7 @@ impl Supervisor {
                 Kind::Copier => recopier::run(replica, config, &self.open_session).await,
             };
             let Err(error) = result else { return };
-            if !replica.task.is_certain() {
+            if !replica.control.task.is_certain() {
                 continue;
             }
             let stops = match kind {
@@ -152,7 +150,7 @@ impl Supervisor {
             false => tracing::warn!(code, "the SQL replica will connect again: {message}"),
         }
         let seconds = self.replica.db.time().await.unwrap_or_default().as_secs();
-        let recorded = self.replica.report(kind.run(config), |config| {
+        let recorded = self.replica.control.report(kind.run(config), |config| {
             config.is_connected &= kind != Kind::Receiver;
             let role =
                 if kind == Kind::Receiver { &mut config.receiver } else { &mut config.applier };
@@ -165,7 +163,7 @@ impl Supervisor {
 
     async fn measure(&self) {
         loop {
-            if let Ok(Some(status)) = self.replica.shown_status().await {
+            if let Ok(Some(status)) = self.replica.control.shown_status().await {
                 self.lag.set(status.lag_seconds);
                 self.broken
                     .set(u64::from(status.receiver.fault.or(status.applier.fault).is_some()));

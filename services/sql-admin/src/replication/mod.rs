@@ -7,7 +7,7 @@ pub mod transfer;
 
 use kit::ClusterVersion;
 use promotion::Promotion;
-use replication::replica::{Replica, Source};
+use replication::replica::{self, Replica, Source};
 use replication::source::{self, EventListing, Position};
 use sql_engine::access;
 use sql_engine::listing::{Listing, row};
@@ -67,10 +67,10 @@ async fn execute(
     let (replica, store) = (&engine.replication.replica, &engine.store);
     let _exclusion = match command {
         Command::ChangeSource(_) | Command::ChangeFilter(_) => {
-            Some(replica.exclude_others_after_import().await?)
+            Some(replica.locks.exclude_others_after_import().await?)
         }
         Command::Start(_) | Command::Reset { .. } | Command::CopyTables(_) => {
-            Some(replica.exclude_others().await?)
+            Some(replica.locks.exclude_others().await?)
         }
         _ => None,
     };
@@ -80,11 +80,11 @@ async fn execute(
         }
         Command::ChangeFilter(rules) => change_filter(replica, rules).await?,
         Command::Start(roles) => {
-            if let Some(status) = replica.status().await? {
-                replica.end_import().await?;
+            if let Some(status) = replica.control.status().await? {
+                replica.control.end_import().await?;
                 let catalog = engine.newest_catalog().await?;
-                replica.check_position(&Vec::from_iter(catalog.objects.keys())).await?;
-                replica.forget_former_source().await?;
+                replica::check_position(replica, &Vec::from_iter(catalog.objects.keys())).await?;
+                replica::forget_former_source(replica).await?;
                 let filter = &status.source.filter;
                 // A node of the previous release would not protect single databases.
                 let is_known = engine.context.cluster_version() >= ClusterVersion::V0_4;
@@ -94,16 +94,16 @@ async fn execute(
                     set_read_only(session, true).await?;
                 }
             }
-            replica.start(*roles).await?;
+            replica.control.start(*roles).await?;
         }
-        Command::Stop(roles) => replica.stop(*roles).await?,
+        Command::Stop(roles) => replica.control.stop(*roles).await?,
         Command::Reset { all } => {
             // An import from another server ends with this statement too.
-            let had_source = replica.source().await?.is_some();
-            replica.reset(*all).await?;
+            let had_source = replica.control.source().await?.is_some();
+            replica::reset(replica, *all).await?;
             protection::mark_imported(session, &Default::default()).await?;
             if *all && !had_source {
-                replica.forget_former_source().await?;
+                replica::forget_former_source(replica).await?;
             }
             if *all {
                 protection::mark_followed(session, None).await?;
@@ -112,7 +112,7 @@ async fn execute(
         }
         Command::CopyTables(names) => {
             let names = names.iter().map(|name| session.resolve(name)).collect::<Result<_>>()?;
-            replica.copy_again(names).await?;
+            replica.copies.copy_again(&replica.control, names).await?;
         }
         Command::Purge(name) => source::purge(store, name).await?,
         Command::PurgeAll => store.trim_feed(u64::MAX).await.map_err(store_error)?,
@@ -120,18 +120,18 @@ async fn execute(
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {
             let kind = if *fences == Some(false) { Promotion::Unfenced } else { Promotion::Fenced };
-            let exclusion = replica.exclude_others().await?;
+            let exclusion = replica.locks.exclude_others().await?;
             if fences.is_none() {
-                replica.check_source_is_lost().await?;
+                replica::check_source_is_lost(replica).await?;
             }
             return promotion::promote(session, &exclusion, kind, &[]).await.map(Some);
         }
         Command::ShowFormerSource => {
-            return Ok(Some(promotion::former_source(replica.former_source().await?)));
+            return Ok(Some(promotion::former_source(replica::former_source(replica).await?)));
         }
         Command::ShowReplica { old_names } => {
             let executed = engine.executed().await?;
-            let mut status = replica.shown_status().await?;
+            let mut status = replica.control.shown_status().await?;
             if let Some(status) = status.as_mut().filter(|it| !it.missing_programs.is_empty()) {
                 replica_status::forget_created(status, &*engine.newest_catalog().await?);
             }
@@ -142,7 +142,7 @@ async fn execute(
             let open = session.transactions.open().filter(|_| *of_snapshot);
             let txn = open.unwrap_or_else(|| store.begin(Isolation::RepeatableRead));
             let end = Position::of(txn.snapshot().await.map_err(store_error)?.feed_bytes);
-            let gtids = Replica::executed(&txn, &identity).await?.gtids.to_string();
+            let gtids = replica::executed(&txn, &identity).await?.gtids.to_string();
             let headings =
                 "File,Position:uint,Binlog_Do_DB,Binlog_Ignore_DB,Executed_Gtid_Set:text";
             return Ok(Some(Listing::with(
@@ -170,13 +170,13 @@ async fn execute(
 /// Drops the unfinished copies of tables, and warns that the old ones are not the source's.
 async fn give_up_copies(session: &mut Session, cx: &Context) -> Result<()> {
     let replica = Arc::clone(&session.engine.replication.replica);
-    let names = replica.forget_copies().await?;
+    let names = replica.copies.forget().await?;
     for TableName { database, name } in &names {
         let message = format!("{database}.{name} lacks changes of the source, and was not copied");
         tracing::warn!("the SQL replica was reset: {message}");
         cx.record(Level::Warning, Error::new(1872, message));
     }
-    let prefix = replica.copy_prefix().await?;
+    let prefix = replica.copies.prefix().await?;
     session.refresh().await?;
     let databases = session.catalog.databases.keys().filter(|it| it.starts_with(&prefix));
     for name in Vec::from_iter(databases.cloned()) {
@@ -242,7 +242,7 @@ async fn change_source(
     authors: Authors,
     cx: &Context,
 ) -> Result<()> {
-    let mut source = replica.source().await?.unwrap_or_default();
+    let mut source = replica.control.source().await?.unwrap_or_default();
     // Whoever names the host vouches for it. Any other change leaves an earlier choice in force.
     if options.iter().any(|(name, _)| name == "HOST") {
         source.authors.clear();
@@ -250,19 +250,19 @@ async fn change_source(
     source.authors.extend(authors);
     let (file, offset) = set_options(&mut source, options, cx)?;
     if options.iter().any(|(name, _)| name == "PASSWORD") {
-        source.password = replica.seal_password(&source.password).await?;
+        source.password = replica::seal_password(replica, &source.password).await?;
     }
     let is_moved = file.is_some() || offset.is_some();
-    replica.change_source(source, file, offset).await?;
+    replica.control.change_source(source, file, offset).await?;
     if is_moved {
-        replica.forget_prepared().await?;
-        replica.trust_position().await?;
+        replica.xa.forget_prepared().await?;
+        replica::trust_position(replica).await?;
     }
     Ok(())
 }
 
 async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {
-    let mut source = replica.source().await?.unwrap_or_default();
+    let mut source = replica.control.source().await?.unwrap_or_default();
     for rule in rules {
         match rule {
             Rule::Databases(names) => source.filter.databases.clone_from(names),
@@ -274,7 +274,7 @@ async fn change_filter(replica: &Replica, rules: &[Rule]) -> Result<()> {
             }
         }
     }
-    replica.change_source(source, None, None).await
+    replica.control.change_source(source, None, None).await
 }
 
 /// Returns the file and the position among the options.

@@ -2,7 +2,7 @@
 
 use super::{replica_status, set_read_only};
 use replication::GtidSet;
-use replication::replica::{Exclusion, FormerSource, FormerState, Handover, Status};
+use replication::replica::{self, Exclusion, FormerSource, FormerState, Handover, Status};
 use sql_engine::listing::{Listing, row};
 use sql_engine::session::Session;
 use sql_engine::session::replication::source_link::SWITCH;
@@ -27,24 +27,24 @@ pub async fn promote(
 ) -> Result<Listing> {
     let engine = Arc::clone(&session.engine);
     let replica = &engine.replication.replica;
-    replica.check_not_copying().await?;
+    replica.copies.check_not_copying().await?;
     let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);
     let handover = match kind {
         Promotion::Switchover => Handover { is_complete: true, has_own_source: false },
-        _ => replica.end_forwarding(forwards).await?,
+        _ => replica::end_forwarding(replica, forwards).await?,
     };
-    let mut status = replica.drain().await?;
+    let mut status = replica::drain(replica).await?;
     replica_status::forget_created(&mut status, &*engine.newest_catalog().await?);
-    let prepared = replica.prepared_transactions().await?;
+    let prepared = replica.xa.prepared().await?;
     // The former source must skip these, because they only repeat what it has.
     let (identity, mut own) = (engine.identity().await?, GtidSet::default());
     own.add(identity.uuid, 1, engine.executed().await?.gtids.last(identity.uuid));
     exclusion.check().await?;
     set_read_only(session, false).await?;
     if kind != Promotion::Unfenced {
-        replica.watch_former_source(&status).await?;
+        replica::watch_former_source(replica, &status).await?;
     }
-    replica.reset(true).await?;
+    replica::reset(replica, true).await?;
     let (applied, mut warning) = (&status.applied, warning(&status, kind, &prepared, uncertain));
     if forwards && !handover.is_complete {
         warning += " Writes that this cluster has forwarded may be among what is not here.";

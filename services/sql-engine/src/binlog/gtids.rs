@@ -7,7 +7,7 @@ use crate::session::Session;
 use crate::session::binlog::ReplicationVariables;
 use crate::settings::BINLOG_RETENTION;
 use replication::GtidSet;
-use replication::replica::{Replica, Status};
+use replication::replica::{self, Status};
 use sql_query::store_error;
 use sql_store::Isolation;
 use sql_types::{Context, Error, Result, Value};
@@ -38,9 +38,9 @@ pub(crate) fn forget(session: &mut Session) {
 pub async fn load(session: &mut Session) -> Result<()> {
     let (identity, store) = (session.engine.identity().await?, &session.engine.store);
     let txn = store.begin(Isolation::RepeatableRead);
-    let executed = Replica::executed(&txn, &identity).await?;
+    let executed = replica::executed(&txn, &identity).await?;
     let feed_start = store.feed_start().await.map_err(store_error)?;
-    let purged = Replica::purged(&txn, &identity, feed_start).await?;
+    let purged = replica::purged(&txn, &identity, feed_start).await?;
     session.binlog.variables = ReplicationVariables::Read { identity, executed, purged };
     Ok(())
 }
@@ -69,18 +69,18 @@ pub(crate) async fn assign(session: &Session, name: &str, value: &Value) -> Resu
     match name {
         "gtid_purged" => {
             let gtids = text.trim_start().trim_start_matches('+').parse()?;
-            let _exclusion = replica.exclude_others().await?;
-            replica.add_gtids(gtids, session.engine.identity().await?).await?;
-            replica.trust_position().await?;
+            let _exclusion = replica.locks.exclude_others().await?;
+            replica.control.add_gtids(gtids, session.engine.identity().await?).await?;
+            replica::trust_position(replica).await?;
         }
         "gtid_slave_pos" => {
-            let _exclusion = replica.exclude_others().await?;
-            replica.set_domains(text).await?;
-            replica.trust_position().await?;
+            let _exclusion = replica.locks.exclude_others().await?;
+            replica.control.set_domains(text).await?;
+            replica::trust_position(replica).await?;
         }
         "sql_replica_skip_counter" | "sql_slave_skip_counter" => {
-            let _exclusion = replica.exclude_others().await?;
-            replica.skip(value.to_u64(&Context::default())?).await?;
+            let _exclusion = replica.locks.exclude_others().await?;
+            replica.control.skip(value.to_u64(&Context::default())?).await?;
         }
         _ => return Ok(false),
     }
@@ -103,7 +103,7 @@ pub(crate) async fn wait_for(
     loop {
         let executed = session.engine.executed().await?;
         let waited = store.database().now() - began;
-        if executed.gtids.includes(&wanted) && !replica.is_copying().await? {
+        if executed.gtids.includes(&wanted) && !replica.copies.is_copying().await? {
             return Ok(false);
         } else if timeout.is_some_and(|timeout| waited >= timeout) {
             return Ok(true);
@@ -125,7 +125,7 @@ pub(crate) async fn wait_for_position(
     let (began, mut has_waited) = (database.now(), false);
     session.process.set_state("Waiting for the replica SQL thread to advance position");
     loop {
-        let status = replica.status().await?.filter(|it| it.applier.run.is_some());
+        let status = replica.control.status().await?.filter(|it| it.applier.run.is_some());
         let Some(Status { applied, copying, .. }) = status else { return Ok(Value::Null) };
         let waited = database.now() - began;
         match file_parts(&applied.file) {

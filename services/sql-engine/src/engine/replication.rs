@@ -6,7 +6,7 @@ use super::Engine;
 use crate::settings::FENCE_COMMAND;
 use replication::Identity;
 use replication::changefeed::Changefeeds;
-use replication::replica::{Coordinates, Replica};
+use replication::replica::{self, Coordinates, Replica};
 use sql_store::{Isolation, Store};
 use sql_types::Result;
 use std::sync::Arc;
@@ -49,6 +49,6 @@ impl Engine {
     /// The GTIDs of this cluster and those that it has applied.
     pub async fn executed(&self) -> Result<Coordinates> {
         let identity = self.identity().await?;
-        Replica::executed(&self.store.begin(Isolation::RepeatableRead), &identity).await
+        replica::executed(&self.store.begin(Isolation::RepeatableRead), &identity).await
     }
 }

@@ -14,7 +14,7 @@ use crate::session::Session;
 use crate::session::replication::source_link;
 use crate::session::replication::source_link::{Link, SWITCH, SourceLocks};
 use crate::syntax::{Control, Statement};
-use replication::replica::{Answer, Upstream};
+use replication::replica::{self, Answer, Upstream};
 use sql_query::Plan;
 use sql_types::{Context, Error, Level, Result, Value};
 use std::sync::Arc;
@@ -106,7 +106,9 @@ async fn check_locks(session: &mut Session) -> Result<()> {
         return Ok(());
     }
     session.refresh().await?;
-    if is_switched_on(session) && session.engine.replication.replica.source().await?.is_some() {
+    if is_switched_on(session)
+        && session.engine.replication.replica.control.source().await?.is_some()
+    {
         return Ok(());
     }
     session.transactions.rollback().await;
@@ -156,7 +158,7 @@ async fn connect(session: &mut Session) -> Result<bool> {
         return Ok(true);
     }
     let replica = &session.engine.replication.replica;
-    let source = if is_wanted(session) { replica.forwarding_source().await? } else { None };
+    let source = if is_wanted(session) { replica::forwarding_source(replica).await? } else { None };
     let Some(source) = source else { return Ok(false) };
     let link = session.transactions.link.get_or_insert_with(|| Link::new(Arc::clone(replica)));
     let connected = link.connect(source, session.variables.settings.found_rows);

@@ -141,7 +141,7 @@ impl Session {
 
     /// Makes those who have chosen the source the authors of all that this session does.
     pub async fn limit_to_source(&mut self) -> Result<()> {
-        let source = self.engine.replication.replica.source().await?;
+        let source = self.engine.replication.replica.control.source().await?;
         self.access.limit_to(&source.unwrap_or_default().authors);
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! source is asked for one of the first rows. It may also have deleted that row since, which is why
 //! the replica goes on.
 
+use replication::replica;
 use sql_engine::schema::is_hidden;
 use sql_engine::session::Session;
 use sql_engine::text::quote_name;
@@ -44,7 +45,7 @@ impl EmptyTable {
         });
         let condition = format!("TRUE{}", String::from_iter(tests));
         let (replica, db) = (&session.engine.replication.replica, session.engine.store.database());
-        let ask = || replica.source_has_row(&table.name, &condition);
+        let ask = || replica::source_has_row(replica, &table.name, &condition);
         let asked = db.within(ANSWER_TIMEOUT, async {
             if ask().await? {
                 return Ok(true);

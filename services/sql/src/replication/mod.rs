@@ -16,6 +16,7 @@ mod safe_changes;
 mod settings;
 mod virtuals;
 
+use replication::replica;
 use sql_admin::replication::changefeeds::TableReader;
 use sql_engine::engine::Engine;
 use std::sync::Arc;
@@ -24,6 +25,6 @@ use std::sync::Arc;
 pub fn start(engine: &Arc<Engine>) {
     let shared = Arc::clone(engine);
     let open = Box::new(move || applier::open(Arc::clone(&shared)));
-    engine.replication.replica.supervise(&engine.context, open);
+    replica::supervise(&engine.replication.replica, &engine.context, open);
     engine.replication.changefeeds.supervise(Box::new(TableReader(Arc::clone(engine))));
 }

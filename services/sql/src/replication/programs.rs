@@ -78,5 +78,5 @@ async fn leave_out(
         header.verb,
         header.kind.name()
     );
-    session.engine.replication.replica.note_missing(query, &error.message).await
+    session.engine.replication.replica.control.note_missing(query, &error.message).await
 }

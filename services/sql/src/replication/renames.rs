@@ -3,6 +3,7 @@
 //! MariaDB logs the whole statement if it renames a stored table too, and does not mark it. The
 //! source then still has the stored table that the temporary one was hiding.
 
+use replication::replica;
 use sql_engine::session::Session;
 use sql_engine::syntax::cursor::Name;
 use sql_query::schema::TableName;
@@ -31,7 +32,7 @@ pub async fn check(session: &mut Session, pairs: &[(Name, Name)]) -> Result<()> 
 }
 
 async fn is_on_source(session: &mut Session, name: &TableName) -> Option<bool> {
-    match session.engine.replication.replica.source_definition(name).await {
+    match replica::source_definition(&session.engine.replication.replica, name).await {
         Ok(_) => Some(true),
         Err(error) if error.code == 1146 => Some(false),
         Err(error) => {

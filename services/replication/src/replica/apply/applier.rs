@@ -180,8 +180,8 @@ impl<'a> Applier<'a> {
     /// Waits until the copy that is under way has ended or failed.
     async fn await_copy(&mut self) -> Result<()> {
         let id = self.recopy.snapshot_id();
-        self.replica.awaited_snapshot.store(id.unwrap_or_default(), Ordering::Relaxed);
-        while self.replica.recopy().await?.snapshot_id() == id {
+        self.replica.copies.awaited_snapshot.store(id.unwrap_or_default(), Ordering::Relaxed);
+        while self.replica.copies.recopy().await?.snapshot_id() == id {
             self.replica.db.sleep(POLL / 10).await;
         }
         Ok(())
@@ -208,7 +208,7 @@ impl<'a> Applier<'a> {
         let txn = self.begin();
         let stored = Applied::lock(&txn).await?;
         // STOP REPLICA changes the configuration first, and then waits for this lock.
-        let config = self.replica.config().await?;
+        let config = self.replica.control.config().await?;
         let config = config.filter(|config| config.applier.run == self.config.applier.run);
         let Config { env, mut barrier, .. } = config.ok_or_else(Error::deadlock)?;
         if barrier.is_some() {

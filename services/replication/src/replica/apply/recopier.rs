@@ -10,13 +10,13 @@
 //! definitions. So it also begins again if the relay log has a schema change of one of the tables
 //! between the snapshot and the reading of that table, or if one waits for that reading.
 
-use super::actions::Reader;
-use super::applier::Applier;
-use super::session::{OpenSession, Session};
-use super::verifier;
 use crate::binlog::event::Splitter;
 use crate::binlog::table::damaged;
 use crate::is_transient;
+use crate::replica::apply::actions::Reader;
+use crate::replica::apply::applier::Applier;
+use crate::replica::apply::session::{OpenSession, Session};
+use crate::replica::apply::verifier;
 use crate::replica::client::catalog::{self, Object, SETTINGS, path, quote};
 use crate::replica::client::connection::Connection;
 use crate::replica::client::filter::Filter;
@@ -28,6 +28,7 @@ use crate::replica::import::programs::{self, Program, Server};
 use crate::replica::import::target::{Target, texts};
 use crate::replica::sql_text::dialect;
 use crate::replica::sql_text::subject::Subject;
+use crate::replica::store::catch_up::reach_position;
 use crate::replica::store::handle::Replica;
 use crate::replica::store::missing;
 use crate::replica::store::recopy::{Recopy, deferred_range, warn_of_virtual_column};
@@ -76,12 +77,12 @@ struct Attempt<'a> {
 pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession) -> Result<()> {
     let mut unversioned = BTreeSet::new();
     loop {
-        if !replica.is_copying().await? {
-            replica.db.within(IDLE_POLL, replica.copy_is_needed.notified()).await;
+        if !replica.copies.is_copying().await? {
+            replica.db.within(IDLE_POLL, replica.copies.is_needed.notified()).await;
             continue;
         }
         // This lets an applier go on that waits for an earlier attempt.
-        replica.restart_copy(|_| ()).await?;
+        replica.copies.restart(|_| ()).await?;
         let mut session = open_session().await?;
         let begun = Attempt::begin(replica, config, &mut *session, unversioned);
         let mut attempt = Box::pin(begun).await?;
@@ -92,7 +93,7 @@ pub async fn run(replica: &Replica, config: &Config, open_session: &OpenSession)
             continue;
         };
         drop(attempt);
-        replica.restart_copy(|_| ()).await?;
+        replica.copies.restart(|_| ()).await?;
         if error.code != OUTDATED {
             return Err(error);
         }
@@ -108,7 +109,7 @@ pub fn may_retry(error: &Error) -> bool {
 
 /// Drops the databases that this cluster's unfinished copies have left behind.
 async fn drop_unfinished(replica: &Replica, target: &mut dyn Target) -> Result<()> {
-    let prefix = replica.copy_prefix().await?;
+    let prefix = replica.copies.prefix().await?;
     for name in texts(target, &catalog::databases_query()).await?.concat() {
         if name.starts_with(&prefix) {
             target.execute(format!("DROP DATABASE IF EXISTS {}", quote(&name)).as_bytes()).await?;
@@ -127,19 +128,19 @@ impl<'a> Attempt<'a> {
         let mut connection = catalog::connect(&config.source).await.map_err(explain)?;
         // A snapshot that waits for the applier would only grow old.
         let end = Mark::read(&mut connection).await.map_err(explain)?;
-        while !replica.reach_position(&end, IDLE_POLL).await? {}
+        while !reach_position(replica, &end, IDLE_POLL).await? {}
         let [server_id] = connection.first_row("SELECT @@server_id").await?;
         let origin = Origin { server_id: server_id.parse().unwrap_or(0), gtids: None };
         let mut target = session.open_target(origin.to_event().encode().into()).await?;
         target.execute(SETTINGS.as_bytes()).await?;
         drop_unfinished(replica, &mut *target).await?;
 
-        let names = replica.recopy().await?.names();
+        let names = replica.copies.recopy().await?.names();
         unversioned.retain(|name| names.contains(name));
         let locker = lock_on_source(config, &mut unversioned).await.map_err(explain)?;
         let id = replica.db.random();
         let mark = begin_snapshot(replica, &mut connection, id).await.map_err(explain)?;
-        let prefix = format!("{}{id:x}_", replica.copy_prefix().await?);
+        let prefix = format!("{}{id:x}_", replica.copies.prefix().await?);
         Ok(Attempt {
             replica,
             config,
@@ -191,8 +192,8 @@ impl<'a> Attempt<'a> {
     /// Waits until the applier is at the snapshot, and takes the list of tables as it is then.
     async fn settle_tables(&mut self, session: &mut dyn Session) -> Result<()> {
         // The applier may wait at a transaction without having been at the position before it.
-        while self.replica.awaited_snapshot.load(Ordering::Relaxed) != self.id {
-            if self.replica.reach_position(&self.mark, POLL).await? {
+        while self.replica.copies.awaited_snapshot.load(Ordering::Relaxed) != self.id {
+            if reach_position(self.replica, &self.mark, POLL).await? {
                 break;
             }
         }
@@ -207,7 +208,7 @@ impl<'a> Attempt<'a> {
     async fn lock(&mut self) -> Result<(Transaction, Recopy)> {
         let txn = self.replica.store.begin(Isolation::ReadCommitted);
         Applied::lock(&txn).await?;
-        let (stored, config) = (Recopy::load(&txn).await?, self.replica.config().await?);
+        let (stored, config) = (Recopy::load(&txn).await?, self.replica.control.config().await?);
         if config.is_none_or(|it| it.applier.run != self.config.applier.run) {
             return Err(Error::deadlock());
         } else if stored.snapshot_id() != Some(self.id)
@@ -295,7 +296,7 @@ impl<'a> Attempt<'a> {
         if parents.is_empty() && self.unversioned.len() == locked {
             return Ok(());
         }
-        let added = self.replica.restart_copy(|recopy| {
+        let added = self.replica.copies.restart(|recopy| {
             parents.into_iter().for_each(|(parent, child)| recopy.add_beside(parent, child));
         });
         added.await.and(Err(Error::new(OUTDATED, "it must cover further tables")))
@@ -394,7 +395,7 @@ impl<'a> Attempt<'a> {
         copies: &BTreeMap<TableName, TableName>,
         shown: &[Program],
     ) -> Result<()> {
-        let env = self.replica.config().await?.unwrap_or_default().env;
+        let env = self.replica.control.config().await?.unwrap_or_default().env;
         let hidden = copies.keys().filter(|name| !env.triggers().are_shown(name));
         let filter = Filter { tables: hidden.cloned().collect(), ..Filter::default() };
         if filter.is_empty() {
@@ -448,7 +449,7 @@ impl<'a> Attempt<'a> {
 
     /// Applies the deferred events. The transaction that finds no more hands the tables back.
     async fn replay(&mut self, session: Box<dyn Session>) -> Result<()> {
-        let config = self.replica.config().await?.ok_or_else(Error::deadlock)?;
+        let config = self.replica.control.config().await?.ok_or_else(Error::deadlock)?;
         let mut applier = Applier::for_copies(self.replica, &config, session, self.pending.names());
         let gtid = match self.connection.is_mariadb() {
             true => Gtid::MariaDb { domain: 0, number: 0 },
@@ -518,7 +519,7 @@ async fn begin_snapshot(replica: &Replica, connection: &mut Connection, id: u64)
     loop {
         let txn = replica.store.begin(Isolation::ReadCommitted);
         let applied = Applied::lock(&txn).await?;
-        let config = replica.config().await?.ok_or_else(Error::deadlock)?;
+        let config = replica.control.config().await?.ok_or_else(Error::deadlock)?;
         let (applied, mut stored) =
             (applied.within(&config).coordinates, Recopy::load(&txn).await?);
         let begun = snapshot::begin(&replica.db, connection, false).await?;

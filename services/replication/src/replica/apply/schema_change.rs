@@ -1,11 +1,12 @@
 //! Runs a schema change of the source, or has its tables [copied again](crate::replica::store::recopy).
 
-use super::session::{Checkpoint, Session};
 use crate::binlog::query::Query;
+use crate::replica::apply::session::{Checkpoint, Session};
 use crate::replica::client::catalog::path;
 use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::sql_text::subject::{self, Subject, Tables};
+use crate::replica::store::copies::why_not_copyable;
 use crate::replica::store::handle::Replica;
 use crate::replica::store::missing;
 use crate::replica::store::recopy::{PendingCopy, Recopy};
@@ -65,7 +66,11 @@ impl SchemaChange<'_> {
             Subject::Program(program) => {
                 self.env.check_program(program)?;
                 if program.triggers.iter().any(|it| self.recopy.has(&it.table)) {
-                    return self.replica.note_missing(&query, "its table is copied again").await;
+                    return self
+                        .replica
+                        .control
+                        .note_missing(&query, "its table is copied again")
+                        .await;
                 }
                 (Vec::new(), false)
             }
@@ -85,7 +90,7 @@ impl SchemaChange<'_> {
             return Err(error);
         } else if is_view {
             return self.leave_out_views(query, &tables, &error).await;
-        } else if let Some(reason) = Replica::why_not_copyable(self.config) {
+        } else if let Some(reason) = why_not_copyable(self.config) {
             let message = format!("{}; the table cannot be copied: {reason}", error.message);
             return Err(Error::new(error.code, message));
         }
@@ -141,7 +146,7 @@ impl SchemaChange<'_> {
         recopy.write(&txn)?;
         self.checkpoint.after.write(&txn)?;
         txn.commit().await.map_err(store_error)?;
-        self.replica.copy_is_needed.notify_one();
+        self.replica.copies.is_needed.notify_one();
         Ok(())
     }
 }

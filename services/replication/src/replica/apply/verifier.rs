@@ -8,10 +8,9 @@ use crate::binlog::metadata::Mismatches;
 use crate::replica::client::position::{Mark, place};
 use crate::replica::client::{catalog, columns, login};
 use crate::replica::sql_text::subject::Subject;
-use crate::replica::store::control::no_source;
 use crate::replica::store::handle::Replica;
 use crate::replica::store::relay::{self, Relayed};
-use crate::replica::store::state::{self, RECEIVED, Received};
+use crate::replica::store::state::{self, RECEIVED, Received, no_source};
 use sql_query::schema::{Table, TableName};
 use sql_types::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,7 +130,7 @@ impl Verifier {
 
 /// The mismatches with the source's present definition and, if there are any, its position.
 async fn ask(replica: &Replica, table: &Table) -> Result<(Mismatches, Option<Mark>)> {
-    let source = replica.source().await?.ok_or_else(no_source)?;
+    let source = replica.control.source().await?.ok_or_else(no_source)?;
     let connected = replica.db.within(CONNECT_TIMEOUT, catalog::connect(&source)).await;
     let mut connection = connected.ok_or_else(|| Error::new(2003, "it does not answer"))??;
     connection.timeout = login::TIMEOUT;
@@ -161,8 +160,8 @@ pub async fn has_definition(
     // The segment after the one that has the mark, once that has been received.
     let mut end = None;
     loop {
-        let config = replica.config().await?.ok_or_else(no_source)?;
-        segment = segment.max(replica.applied().await?.within(&config).segment);
+        let config = replica.control.config().await?.ok_or_else(no_source)?;
+        segment = segment.max(replica.control.applied().await?.within(&config).segment);
         let received: Option<Received> = state::read(&replica.db, RECEIVED).await?;
         let segments = relay::read(&replica.db, config.epoch, segment, SEGMENTS_AT_ONCE).await?;
         let subjects =

@@ -1,8 +1,8 @@
 //! Compares the tables of another server with ours.
 
-use super::definitions;
-use super::digest::{Digest, Layout, Suspects};
 use crate::is_transient;
+use crate::replica::check::definitions;
+use crate::replica::check::digest::{Digest, Layout, Suspects};
 use crate::replica::client::catalog::{self, Object, SETTINGS, answered, path, quote};
 use crate::replica::client::connection::Connection;
 use crate::replica::client::filter::Filter;
@@ -11,7 +11,7 @@ use crate::replica::import::copy::Copier;
 use crate::replica::import::plan;
 use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::{RowVisitor, Target, texts};
-use crate::replica::store::barrier::Barrier;
+use crate::replica::store::catch_up::{at_snapshot, release};
 use crate::replica::store::state::Config;
 use sql_query::schema::{TableName, same_name};
 use sql_types::Result;
@@ -60,12 +60,12 @@ impl Copier<'_> {
     pub async fn compare(&mut self, target: &mut dyn Target) -> Result<Vec<Comparison>> {
         let (replica, connection) = (self.replica, &mut self.connection);
         target.execute(SETTINGS.as_bytes()).await?;
-        let config = replica.config().await?;
+        let config = replica.control.config().await?;
         if config.as_ref().is_some_and(Config::is_running) {
             target.report("waiting for the replica to catch up".into());
-            let (barrier, _) = Barrier::at_snapshot(replica, connection, false).await?;
+            let (barrier, _) = at_snapshot(replica, connection, false).await?;
             begin_snapshot(target).await?;
-            barrier.release(replica).await?;
+            release(replica, barrier).await?;
         } else {
             snapshot::start(connection).await?;
             begin_snapshot(target).await?;

@@ -1,9 +1,10 @@
 //! How the source is reached, and what is taken from it.
 
-use super::filter::Filter;
+use crate::replica::client::filter::Filter;
 use kit::secrets::Keys;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::Authors;
+use sql_types::{Error, Result};
 
 /// The options of `CHANGE REPLICATION SOURCE TO`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,5 +60,17 @@ impl Default for Source {
             filter: Filter::default(),
             authors: Authors::new(),
         }
+    }
+}
+
+pub const PASSWORD_PURPOSE: &str = "source password";
+
+/// MySQL's number for a replica that cannot go on.
+pub const FATAL: u16 = 1593;
+
+impl Source {
+    pub(crate) fn open_password(&self) -> Result<String> {
+        let opened = self.keys.open(&self.password, PASSWORD_PURPOSE);
+        opened.map_err(|why| Error::new(FATAL, format!("Cannot read the source's password: {why}")))
     }
 }

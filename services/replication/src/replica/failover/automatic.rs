@@ -3,9 +3,11 @@
 //! The receiver's silence alone proves nothing, since this cluster may be the one that is stalled.
 //! So it only starts probes, which are new connections.
 
-use super::fence;
 use crate::is_transient;
 use crate::replica::apply::session::OpenSession;
+use crate::replica::failover::fence::{self, watch_former_source};
+use crate::replica::failover::probe::is_answered_by;
+use crate::replica::failover::reset::{drain, reset};
 use crate::replica::receive::receiver::HEARTBEAT_MS_MAX;
 use crate::replica::store::exclusion::Exclusion;
 use crate::replica::store::handle::Replica;
@@ -20,8 +22,8 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
     let (db, mut packets, mut failing_since) = (&replica.db, 0, None);
     loop {
         db.sleep(PAUSE).await;
-        let Ok(Some(config)) = replica.config().await else { continue };
-        if replica.is_paused().await.unwrap_or(true) {
+        let Ok(Some(config)) = replica.control.config().await else { continue };
+        if replica.control.is_paused().await.unwrap_or(true) {
             continue;
         }
         let earlier = std::mem::replace(&mut packets, replica.packets.load(Ordering::Relaxed));
@@ -29,7 +31,7 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
             let probed_at = db.now();
             if packets != earlier
                 || !is_watched(&config)
-                || replica.is_answered_by(&config.source).await
+                || is_answered_by(replica, &config.source).await
             {
                 failing_since = None;
                 continue;
@@ -39,12 +41,12 @@ pub async fn watch(replica: &Replica, open_session: &OpenSession) {
                 continue;
             }
         }
-        let Ok(exclusion) = replica.exclude_others().await else { continue };
+        let Ok(exclusion) = replica.locks.exclude_others().await else { continue };
         if let Err(error) = promote(replica, &config, &exclusion, open_session).await
             && !is_transient(&error)
         {
             tracing::error!("the SQL replica cannot be promoted: {}", error.message);
-            let _ = replica.mark_promoting(&config, false).await;
+            let _ = replica.control.mark_promoting(&config, false).await;
         }
         failing_since = None;
     }
@@ -69,14 +71,14 @@ async fn promote(
 ) -> Result<()> {
     // A statement may have started or promoted the replica since `config` was read.
     let goes_on = match config.is_promoting {
-        true => replica.config().await?.is_some_and(|config| config.is_promoting),
-        false => replica.mark_promoting(config, true).await?,
+        true => replica.control.config().await?.is_some_and(|config| config.is_promoting),
+        false => replica.control.mark_promoting(config, true).await?,
     };
     if !goes_on {
         return Ok(());
     }
-    let status = replica.drain().await?;
-    replica.watch_former_source(&status).await?;
+    let status = drain(replica).await?;
+    watch_former_source(replica, &status).await?;
     fence::await_hook(replica).await?;
     let applied = status.applied;
     exclusion.check().await?;
@@ -88,12 +90,12 @@ async fn promote(
         "the SQL replica was promoted, because its source is unreachable; what the source \
          committed after this position is not here"
     );
-    for id in replica.prepared_transactions().await? {
+    for id in replica.xa.prepared().await? {
         tracing::error!(
             id,
             "the promoted SQL replica lacks an XA transaction that is prepared on its former \
              source; if its coordinator commits it, repeat its changes here"
         );
     }
-    replica.reset(true).await
+    reset(replica, true).await
 }

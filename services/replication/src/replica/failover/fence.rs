@@ -83,46 +83,44 @@ impl Gauges {
     }
 }
 
-impl Replica {
-    /// Begins to fence the source. `status` is that of the drained replica.
-    pub async fn watch_former_source(&self, status: &Status) -> Result<()> {
-        // It has never been reached.
-        if status.source_id == 0 {
-            return Ok(());
-        }
-        let mut former = FormerSource {
-            source: status.source.clone(),
-            state: FormerState::Unreachable,
-            error: None,
-            hook: None,
-            unreplicated: Unreplicated::none_after(status.applied.clone()),
-            server_id: status.source_id,
-            server_uuid: status.source_uuid,
-            promoted: Identity::load(&self.store).await?.uuid,
-        };
-        let is_shared = status.source.filter.is_selective();
-        if is_shared {
-            former.end(FormerState::Shared);
-        }
-        // The command would take the other databases down too, unless the server is taken for dead.
-        let is_automatic = self.config().await?.is_some_and(|config| config.is_promoting);
-        if self.fence_command.is_empty() || is_shared && !is_automatic {
-            former.hook = Some(Ok(()));
-        }
-        state::write(&self.db, KEY, &former).await?;
-        self.task.wake();
-        Ok(())
+/// Begins to fence the source. `status` is that of the drained replica.
+pub async fn watch_former_source(replica: &Replica, status: &Status) -> Result<()> {
+    // It has never been reached.
+    if status.source_id == 0 {
+        return Ok(());
     }
+    let mut former = FormerSource {
+        source: status.source.clone(),
+        state: FormerState::Unreachable,
+        error: None,
+        hook: None,
+        unreplicated: Unreplicated::none_after(status.applied.clone()),
+        server_id: status.source_id,
+        server_uuid: status.source_uuid,
+        promoted: Identity::load(&replica.store).await?.uuid,
+    };
+    let is_shared = status.source.filter.is_selective();
+    if is_shared {
+        former.end(FormerState::Shared);
+    }
+    // The command would take the other databases down too, unless the server is taken for dead.
+    let is_automatic = replica.control.config().await?.is_some_and(|config| config.is_promoting);
+    if replica.fence_command.is_empty() || is_shared && !is_automatic {
+        former.hook = Some(Ok(()));
+    }
+    state::write(&replica.db, KEY, &former).await?;
+    replica.control.task.wake();
+    Ok(())
+}
 
-    /// The source before the last promotion, unless it has been forgotten.
-    pub async fn former_source(&self) -> Result<Option<FormerSource>> {
-        state::read(&self.db, KEY).await
-    }
+/// The source before the last promotion, unless it has been forgotten.
+pub async fn former_source(replica: &Replica) -> Result<Option<FormerSource>> {
+    state::read(&replica.db, KEY).await
+}
 
-    /// Leaves that server alone from now on.
-    pub async fn forget_former_source(&self) -> Result<()> {
-        self.db.delete(&BUCKET, KEY).await.map_err(database_error)
-    }
+/// Leaves that server alone from now on.
+pub async fn forget_former_source(replica: &Replica) -> Result<()> {
+    replica.db.delete(&BUCKET, KEY).await.map_err(database_error)
 }
 
 /// Whether there is a former source that needs attention.
@@ -134,7 +132,7 @@ pub async fn is_watched(db: &Database) -> std::result::Result<bool, db::Error> {
 
 /// Waits until the operator's command has run once.
 pub async fn await_hook(replica: &Replica) -> Result<()> {
-    while replica.former_source().await?.is_some_and(|former| former.hook.is_none()) {
+    while former_source(replica).await?.is_some_and(|former| former.hook.is_none()) {
         replica.db.sleep(POLL / 20).await;
     }
     Ok(())
@@ -202,9 +200,9 @@ async fn round(
     let (mut old, own): (FormerSource, _) =
         (crate::decode(&stored.value)?, Identity::load(&replica.store).await?);
     if old.promoted != own.uuid {
-        return replica.forget_former_source().await.map(|()| None);
+        return forget_former_source(replica).await.map(|()| None);
     }
-    old.source.keys = replica.secrets.keys().clone();
+    old.source.keys = replica.control.secrets.keys().clone();
     let mut new = old.clone();
     if !new.has_ended() {
         let session = match session {
@@ -226,7 +224,7 @@ async fn round(
 
 async fn hook_round(replica: &Replica, open_session: &OpenSession) -> Result<()> {
     let (db, own) = (&replica.db, Identity::load(&replica.store).await?);
-    let Some(former) = replica.former_source().await? else { return Ok(()) };
+    let Some(former) = former_source(replica).await? else { return Ok(()) };
     let is_due = match former.hook {
         _ if former.promoted != own.uuid => false,
         None => true,

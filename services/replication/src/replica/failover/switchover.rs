@@ -1,15 +1,16 @@
 //! The steps of a planned switchover that come before the promotion.
 
-use super::{fence, shared};
 use crate::Identity;
 use crate::replica::check::compare::Comparison;
 use crate::replica::client::connection::Connection;
 use crate::replica::client::position::Mark;
 use crate::replica::client::{catalog, coverage};
+use crate::replica::failover::reset::drain;
+use crate::replica::failover::{fence, shared};
 use crate::replica::import::copy::Copier;
 use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::Target;
-use crate::replica::store::barrier;
+use crate::replica::store::catch_up::catch_up;
 use crate::replica::store::control::Roles;
 use sql_types::{Error, Result};
 use std::time::Duration;
@@ -30,15 +31,16 @@ impl Copier<'_> {
     /// Compares the tables, makes the source or its followed databases read-only, and applies the last
     /// transaction. If that fails, the source takes writes as before. Returns the names of what is uncertain.
     pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
-        let is_running = self.replica.config().await?.is_some_and(|config| config.is_running());
-        if !is_running || self.replica.is_paused().await? {
+        let is_running =
+            self.replica.control.config().await?.is_some_and(|config| config.is_running());
+        if !is_running || self.replica.control.is_paused().await? {
             return Err(Error::new(
                 1872,
                 "A switchover needs a running replica; run START REPLICA",
             ));
         }
         // These show before the long comparison.
-        self.replica.check_not_copying().await?;
+        self.replica.copies.check_not_copying().await?;
         self.check_source().await?;
         let is_shared = self.source.filter.is_selective();
         if is_shared {
@@ -97,18 +99,18 @@ impl Copier<'_> {
         generation: u64,
         names: &[String],
     ) -> Result<()> {
-        self.replica.mark_handover(true).await?;
+        self.replica.control.mark_handover(true).await?;
         shared::set_read_only(&mut self.connection, names, true).await?;
         let last = Mark::read(&mut self.connection).await?;
-        barrier::catch_up(self.replica, &last, None).await?;
+        catch_up(self.replica, &last, None).await?;
         if let Some(name) = self.writable_databases().await?.first() {
             let message = format!("The source's database {name} takes writes again; try again");
             return Err(Error::new(1399, message));
         }
         self.check_new_definitions(target, generation).await?;
         self.check_source().await?;
-        self.replica.drain().await?;
-        self.replica.forget_prepared().await
+        drain(self.replica).await?;
+        self.replica.xa.forget_prepared().await
     }
 
     /// A definition may have arrived since the catalog had this generation, and was compared.
@@ -140,7 +142,7 @@ impl Copier<'_> {
     /// Lets both sides go on as before. Returns the error, with what could not be undone.
     async fn undo(&mut self, error: Error, writable: Writable) -> Error {
         // A node that has lost its exclusion must not open the source of a promoted cluster.
-        if matches!(self.replica.config().await, Ok(None)) {
+        if matches!(self.replica.control.config().await, Ok(None)) {
             return error;
         }
         let mut message = error.message.clone();
@@ -168,7 +170,7 @@ impl Copier<'_> {
                 why.message
             );
         }
-        if self.replica.mark_handover(false).await.is_err() {
+        if self.replica.control.mark_handover(false).await.is_err() {
             message += ". Run START REPLICA, so that writes are forwarded again";
         }
         Error::new(error.code, message)
@@ -177,7 +179,7 @@ impl Copier<'_> {
     /// `generation` is that of the catalog before the comparison.
     async fn apply_the_rest(&mut self, target: &mut dyn Target, generation: u64) -> Result<()> {
         // On MariaDB, `read_only` does not stop the user as which writes are forwarded.
-        self.replica.mark_handover(true).await?;
+        self.replica.control.mark_handover(true).await?;
         fence::make_read_only(&mut self.connection).await?;
         // A read-only MySQL still prepares and commits an XA transaction that has written before.
         let (db, began) = (&self.replica.db, self.replica.db.now());
@@ -191,7 +193,7 @@ impl Copier<'_> {
         let mut last = Mark::read(&mut self.connection).await?;
         // Statements that were under way may have committed during the first wait.
         for _ in 0..2 {
-            barrier::catch_up(self.replica, &last, None).await?;
+            catch_up(self.replica, &last, None).await?;
             if !self.has_moved(&mut last).await? {
                 self.check_new_definitions(target, generation).await?;
                 return self.drain_at(last).await;
@@ -203,13 +205,13 @@ impl Copier<'_> {
     /// Stops the replica, unless the source turns out to have gone on.
     async fn drain_at(&mut self, mut last: Mark) -> Result<()> {
         self.check_source().await?;
-        self.replica.drain().await?;
+        drain(self.replica).await?;
         let error = match self.has_moved(&mut last).await {
-            Ok(false) => return self.replica.forget_prepared().await,
+            Ok(false) => return self.replica.xa.forget_prepared().await,
             Ok(true) => still_written(),
             Err(error) => error,
         };
-        self.replica.start(Roles::BOTH).await.and(Err(error))
+        self.replica.control.start(Roles::BOTH).await.and(Err(error))
     }
 
     /// Brings a mark to the end of the source's binlog, and returns whether that has changed it.

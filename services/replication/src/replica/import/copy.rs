@@ -4,24 +4,24 @@
 //! only these to the instant of a new snapshot, and copies the others from that. If the replica
 //! cannot, for example because the binlog has expired, everything is copied again.
 
-use super::literals::{Form, missing_labels, write_row};
-use super::plan::{Item, Plan};
-use super::programs::{self, Server};
-use super::renames::{self, Renames};
-use super::target::{Target, texts};
-use super::{semantics, stale};
 use crate::replica::client::catalog::{self, literal, path, quote};
 use crate::replica::client::connection::Connection;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Mark;
 use crate::replica::client::{columns, snapshot};
-use crate::replica::store::barrier::{Barrier, REPLICA_BROKEN};
-use crate::replica::store::control::{Roles, no_source, stopped};
+use crate::replica::import::literals::{Form, missing_labels, write_row};
+use crate::replica::import::plan::{Item, Plan};
+use crate::replica::import::programs::{self, Server};
+use crate::replica::import::renames::{self, Renames};
+use crate::replica::import::target::{Target, texts};
+use crate::replica::import::{semantics, stale};
+use crate::replica::store::catch_up::{REPLICA_BROKEN, at_snapshot, release};
+use crate::replica::store::control::{Roles, stopped};
 use crate::replica::store::handle::Replica;
 use crate::replica::store::missing;
 use crate::replica::store::progress::{Entry, Import};
-use crate::replica::store::state::Config;
+use crate::replica::store::state::{Config, no_source};
 use crate::{Identity, is_transient};
 use handle::db::Database;
 use sql_query::schema::TableName;
@@ -59,7 +59,7 @@ type Finished = BTreeMap<TableName, u64>;
 impl<'a> Copier<'a> {
     /// Connects to the source. The operator may have accepted what gives other results here.
     pub async fn connect(replica: &'a Replica, accepts_uncertain: bool) -> Result<Copier<'a>> {
-        let source = replica.source().await?.ok_or_else(no_source)?;
+        let source = replica.control.source().await?.ok_or_else(no_source)?;
         let connection = catalog::connect(&source).await?;
         Ok(Copier { replica, connection, source, accepts_uncertain })
     }
@@ -69,18 +69,19 @@ impl<'a> Copier<'a> {
     pub async fn copy(&mut self, target: &mut dyn Target, own: Identity) -> Result<Vec<Copied>> {
         let db = &self.replica.db;
         target.report("waiting for an earlier import to end".into());
-        let owner = self.replica.lock_for_import().await?;
-        if self.replica.config().await?.is_some_and(|config| config.import_filter.is_some()) {
-            self.replica.stop(Roles::BOTH).await?;
+        let owner = self.replica.locks.lock_for_import().await?;
+        if self.replica.control.config().await?.is_some_and(|config| config.import_filter.is_some())
+        {
+            self.replica.control.stop(Roles::BOTH).await?;
         }
-        self.source = stopped(self.replica.config().await?)?.ok_or_else(no_source)?.source;
+        self.source = stopped(self.replica.control.config().await?)?.ok_or_else(no_source)?.source;
         // The source may have been changed during the wait.
         self.connection = catalog::connect(&self.source).await?;
         let mut import = self.earlier_import().await?;
-        self.replica.skip(0).await?;
+        self.replica.control.skip(0).await?;
         let (mut plan, mut finished, mark) = self.begin(target, &mut import).await?;
         if finished.is_empty() {
-            self.replica.forget_prepared().await?;
+            self.replica.xa.forget_prepared().await?;
             renames::forget_unchecked(db).await?;
         }
         let mut renames = Renames::since(mark.clone());
@@ -265,14 +266,14 @@ impl<'a> Copier<'a> {
     async fn bring_up_to_date(&mut self, finished: &Finished, must_lock: bool) -> Result<Mark> {
         let replica = self.replica;
         let filter = Filter { tables: finished.keys().cloned().collect(), ..Filter::default() };
-        replica.change_source(self.source.clone(), None, None).await?;
+        replica.control.change_source(self.source.clone(), None, None).await?;
         let narrow = |it: Config| Config { import_filter: Some(filter.clone()), ..it };
-        replica.update(|config| Ok(config.map(narrow))).await?;
-        replica.start(Roles::BOTH).await?;
-        let reached = Barrier::at_snapshot(replica, &mut self.connection, must_lock).await;
-        replica.stop(Roles::BOTH).await?;
+        replica.control.update(|config| Ok(config.map(narrow))).await?;
+        replica.control.start(Roles::BOTH).await?;
+        let reached = at_snapshot(replica, &mut self.connection, must_lock).await;
+        replica.control.stop(Roles::BOTH).await?;
         let (barrier, mark) = reached?;
-        barrier.release(replica).await.map(|()| mark)
+        release(replica, barrier).await.map(|()| mark)
     }
 
     async fn continue_from(&mut self, mark: Option<Mark>, own: Identity) -> Result<()> {
@@ -281,24 +282,24 @@ impl<'a> Copier<'a> {
         self.source.auto_position = if connection.is_mariadb() {
             let question = format!("SELECT BINLOG_GTID_POS({}, {offset})", literal(&file));
             let [domains] = connection.first_row(&question).await?;
-            self.replica.set_domains(&domains).await?;
+            self.replica.control.set_domains(&domains).await?;
             !domains.is_empty()
         } else {
             let has_gtids = connection.first_row("SELECT @@global.gtid_mode").await? == ["ON"];
             let has_gtids = has_gtids && gtids != Default::default();
             if has_gtids {
-                self.replica.replace_gtids(gtids, own).await?;
+                self.replica.control.replace_gtids(gtids, own).await?;
             }
             has_gtids
         };
         let (file, offset) = (!self.source.auto_position).then_some((file, offset)).unzip();
-        self.replica.change_source(self.source.clone(), file, offset).await?;
+        self.replica.control.change_source(self.source.clone(), file, offset).await?;
         // With these, a promotion fences the source even if it has never been followed.
         let uuid = if connection.is_mariadb() { "''" } else { "@@server_uuid" };
         let [id, uuid] = connection.first_row(&format!("SELECT @@server_id, {uuid}")).await?;
         let (source_id, source_uuid) = (id.parse().unwrap_or(0), crate::Uuid::parse(&uuid));
         let note = |it: Config| Config { source_id, source_uuid, ..it };
-        self.replica.update(|config| Ok(config.map(note))).await
+        self.replica.control.update(|config| Ok(config.map(note))).await
     }
 
     async fn create_all(
@@ -385,7 +386,7 @@ impl<'a> Copier<'a> {
             }
         }
         copied.sort_by(|a, b| a.table.cmp(&b.table));
-        self.replica.change_source(source, None, None).await.map(|()| copied)
+        self.replica.control.change_source(source, None, None).await.map(|()| copied)
     }
 }
 

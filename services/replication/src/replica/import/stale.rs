@@ -20,30 +20,28 @@ const KEY: &str = "stale";
 /// Has the address of the server from which each database was last imported.
 const ORIGINS: &str = "origins";
 
-impl Replica {
-    /// Fails if one of the cluster's tables would be replicated from a position that is not its own.
-    pub async fn check_position(&self, tables: &[&TableName]) -> Result<()> {
-        let filter = self.source().await?.unwrap_or_default().filter;
-        let exists = |name: &String| tables.iter().any(|it| it.database == *name);
-        let stale = change(&self.db, |stale| stale.retain(exists)).await?;
-        match tables.iter().find(|it| stale.contains(&it.database) && filter.has_table(it)) {
-            None => Ok(()),
-            Some(TableName { database, .. }) => Err(Error::new(
-                1872,
-                format!(
-                    "The database '{database}' may lack changes from before the replica's \
-                     position, because its import was given up or a later import has moved the \
-                     position. Drop it, leave it out with CHANGE REPLICATION FILTER, or import \
-                     all databases together"
-                ),
-            )),
-        }
+/// Fails if one of the cluster's tables would be replicated from a position that is not its own.
+pub async fn check_position(replica: &Replica, tables: &[&TableName]) -> Result<()> {
+    let filter = replica.control.source().await?.unwrap_or_default().filter;
+    let exists = |name: &String| tables.iter().any(|it| it.database == *name);
+    let stale = change(&replica.db, |stale| stale.retain(exists)).await?;
+    match tables.iter().find(|it| stale.contains(&it.database) && filter.has_table(it)) {
+        None => Ok(()),
+        Some(TableName { database, .. }) => Err(Error::new(
+            1872,
+            format!(
+                "The database '{database}' may lack changes from before the replica's \
+                 position, because its import was given up or a later import has moved the \
+                 position. Drop it, leave it out with CHANGE REPLICATION FILTER, or import \
+                 all databases together"
+            ),
+        )),
     }
+}
 
-    /// Takes a position that an administrator has given as that of all databases.
-    pub async fn trust_position(&self) -> Result<()> {
-        change(&self.db, BTreeSet::clear).await.map(drop)
-    }
+/// Takes a position that an administrator has given as that of all databases.
+pub async fn trust_position(replica: &Replica) -> Result<()> {
+    change(&replica.db, BTreeSet::clear).await.map(drop)
 }
 
 /// The databases that both sides have, apart from those of an import.

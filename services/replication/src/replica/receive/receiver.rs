@@ -63,7 +63,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
     let (source_id, source_uuid, has_checksum) =
         introduce(&mut connection, source, &identity).await?;
     // A promotion also fences a server that has refused its binlog.
-    let met = replica.report(config.receiver.run, |config| {
+    let met = replica.control.report(config.receiver.run, |config| {
         if config.source_id == 0 {
             (config.source_id, config.source_uuid) = (source_id, source_uuid);
             config.is_untried = true;
@@ -87,7 +87,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
         replica.packets.fetch_add(1, Ordering::Relaxed);
         if !std::mem::replace(&mut is_connected, true) {
             tracing::info!(host = source.host, port = source.port, "following the SQL source");
-            let connected = replica.report(config.receiver.run, |config| {
+            let connected = replica.control.report(config.receiver.run, |config| {
                 (config.source_id, config.source_uuid) = (source_id, source_uuid);
                 (config.is_connected, config.receiver.fault) = (true, None);
                 config.is_untried = false;
@@ -107,12 +107,12 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
             let mut second = login::connect(source, 0).await?;
             let env = Environment::ask(&mut second, has_filter, Some(&env)).await?;
             second.quit().await;
-            replica.report(config.receiver.run, |config| config.env.update(&env)).await?;
+            replica.control.report(config.receiver.run, |config| config.env.update(&env)).await?;
         }
         let subjects = segment.iter().filter_map(|it| Subject::of_definition(&it.events));
         let subjects = Vec::from_iter(subjects.filter(|it| Environment::is_about(it, has_filter)));
         if !subjects.is_empty() {
-            let noted = replica.report(config.receiver.run, |config| {
+            let noted = replica.control.report(config.receiver.run, |config| {
                 subjects.iter().for_each(|subject| config.env.note(subject, has_filter));
             });
             noted.await?;
@@ -120,7 +120,7 @@ pub async fn receive(replica: &Replica, config: &Config) -> Result<()> {
         let parts = segment.iter().map(|it| &it.events).chain(piece.iter().map(|it| &it.events));
         if parts.flatten().any(Environment::creates_temporary_table) {
             let run = config.receiver.run;
-            replica.report(run, |config| config.env.logs_temporary_tables = true).await?;
+            replica.control.report(run, |config| config.env.logs_temporary_tables = true).await?;
         }
         for relayed in &mut segment {
             if let Some(pieces) = &mut relayed.pieces {
@@ -161,10 +161,13 @@ async fn check_coverage(
     connection: &mut Connection,
 ) -> Result<()> {
     let position = coverage::replicated_position(connection).await;
-    let first = replica.config().await?.and_then(|config| config.unlogged_position);
+    let first = replica.control.config().await?.and_then(|config| config.unlogged_position);
     if first.is_none() && position.is_some() {
         let run = config.receiver.run;
-        replica.report(run, |config| config.unlogged_position.clone_from(&position)).await?;
+        replica
+            .control
+            .report(run, |config| config.unlogged_position.clone_from(&position))
+            .await?;
     }
     let has_moved = first.zip(position).is_some_and(|(first, now)| first != now);
     if has_moved || coverage::has_unlogged_changes(connection).await? {

@@ -1,15 +1,21 @@
 //! What the statements of replication do. They work on any node.
 
-use super::handle::{Failure, Replica};
 use super::missing::{self, MissingProgram};
-use super::recopy::PendingCopy;
-use super::state::{self, Applied, BUCKET, CONFIG, Config, Fault, RECEIVED, Received, Role};
+use super::pause::FOLLOWING;
+use super::recopy::{PendingCopy, Recopy};
+use super::state::{
+    self, Applied, BUCKET, CONFIG, Config, Failure, Fault, RECEIVED, Received, Role, no_source,
+};
 use super::{progress, relay};
+use crate::binlog::query::Query;
+use crate::elected_task::ElectedTask;
 use crate::replica::client::options::Source;
 use crate::replica::client::position::Coordinates;
+use crate::replica::sql_text::subject::Subject;
 use crate::{GtidSet, Identity, Uuid, database_error};
+use handle::db::Database;
 use sql_query::store_error;
-use sql_store::{Isolation, Transaction, View};
+use sql_store::{Isolation, Store, Transaction, View};
 use sql_types::{Error, Result};
 
 /// Which roles a statement names.
@@ -58,7 +64,21 @@ impl Roles {
     pub const BOTH: Roles = Roles { receiver: true, applier: true };
 }
 
-impl Replica {
+/// The replica's configuration and position. Any node can read and change them.
+pub struct Control {
+    store: Store,
+    db: Database,
+    /// It runs the roles, and must hear when one is started.
+    pub(crate) task: ElectedTask,
+    pub(crate) secrets: kit::secrets::Secrets,
+}
+
+impl Control {
+    pub(crate) fn new(context: &kit::Context, store: Store) -> Control {
+        let (db, task) = (store.database().clone(), ElectedTask::new("sql-replica", context));
+        Control { store, db, task, secrets: context.secrets() }
+    }
+
     /// The options of the source, if there is one.
     pub async fn source(&self) -> Result<Option<Source>> {
         Ok(self.config().await?.map(|config| config.source))
@@ -72,7 +92,7 @@ impl Replica {
         let received = received.filter(|received| received.epoch == config.epoch);
         let is_drained = received.as_ref().is_none_or(|it| it.next_segment <= applied.segment);
         let oldest = relay::time_of(&self.db, config.epoch, applied.segment).await?;
-        let copying = Vec::from_iter(self.recopy().await?.tables().cloned());
+        let copying = Vec::from_iter(Recopy::newest(&self.store).await?.tables().cloned());
         let oldest = copying.iter().map(|it| it.since_seconds).chain(oldest.map(u64::from)).min();
         let now = self.db.time().await.map_err(database_error)?.as_secs();
         let is_importing = progress::Import::read(&self.db).await?.is_some();
@@ -107,23 +127,6 @@ impl Replica {
             (status.applier.run, status.is_connected) = (None, false);
         }
         Ok(Some(status))
-    }
-
-    /// The GTIDs of this cluster and those that it has applied, as of the transaction's snapshot.
-    pub async fn executed(txn: &Transaction, identity: &Identity) -> Result<Coordinates> {
-        let last = txn.snapshot().await.map_err(store_error)?.feed_sequence;
-        let mut executed = Applied::read(txn, View::Snapshot).await?.coordinates;
-        executed.gtids.extend(&identity.gtids(last));
-        Ok(executed)
-    }
-
-    /// Those of them that a binlog lacks which begins at the sequence number `start`. It has the
-    /// transactions of other servers only under GTIDs of its own.
-    pub async fn purged(txn: &Transaction, identity: &Identity, start: u64) -> Result<GtidSet> {
-        let mut purged = Applied::read(txn, View::Snapshot).await?.coordinates.gtids;
-        purged.remove_server(identity.uuid);
-        purged.extend(&identity.gtids(start - 1));
-        Ok(purged)
     }
 
     /// Sets the source, and discards the relay log. Without a file and a position, the replica
@@ -310,6 +313,32 @@ impl Replica {
         Applied::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
     }
 
+    /// Notes that a promotion is leaving the source, or no longer is.
+    pub(crate) async fn mark_handover(&self, is_handing_over: bool) -> Result<()> {
+        self.update(|config| Ok(config.map(|config| Config { is_handing_over, ..config }))).await
+    }
+
+    /// Call it after reading the configuration, which a restore stores after the mark.
+    pub(crate) async fn is_paused(&self) -> Result<bool> {
+        FOLLOWING.is_paused(&self.db, b"").await.map_err(database_error)
+    }
+
+    pub(crate) async fn end_pause(&self) -> Result<()> {
+        self.db.delete(&kit::paused::BUCKET, FOLLOWING.mark(b"")).await.map_err(database_error)
+    }
+
+    /// Notes that a CREATE or an ALTER of a program is left out, unless its table is too.
+    pub async fn note_missing(&self, query: &Query, reason: &str) -> Result<()> {
+        let Subject::Program(program) = Subject::of(query) else { return Ok(()) };
+        let table = program.triggers.first().map(|it| it.table.clone());
+        let config = self.config().await?.unwrap_or_default();
+        if program.verb == "DROP" || table.iter().any(|it| !config.filter().has_table(it)) {
+            return Ok(());
+        }
+        let (kind, name, reason) = (program.kind.into(), program.name, reason.into());
+        missing::add(&self.db, vec![MissingProgram { kind, name, table, reason }]).await
+    }
+
     /// Returns when an applier whose run has ended can no longer move the position.
     async fn fence_applier(&self) -> Result<()> {
         self.change_applied(|applied| applied.stops += 1).await
@@ -322,6 +351,23 @@ impl Replica {
         applied.write(&txn)?;
         txn.commit().await.map(drop).map_err(store_error)
     }
+}
+
+/// The GTIDs of this cluster and those that it has applied, as of the transaction's snapshot.
+pub async fn executed(txn: &Transaction, identity: &Identity) -> Result<Coordinates> {
+    let last = txn.snapshot().await.map_err(store_error)?.feed_sequence;
+    let mut executed = Applied::read(txn, View::Snapshot).await?.coordinates;
+    executed.gtids.extend(&identity.gtids(last));
+    Ok(executed)
+}
+
+/// Those of them that a binlog lacks which begins at the sequence number `start`. It has the
+/// transactions of other servers only under GTIDs of its own.
+pub async fn purged(txn: &Transaction, identity: &Identity, start: u64) -> Result<GtidSet> {
+    let mut purged = Applied::read(txn, View::Snapshot).await?.coordinates.gtids;
+    purged.remove_server(identity.uuid);
+    purged.extend(&identity.gtids(start - 1));
+    Ok(purged)
 }
 
 pub(crate) fn stopped(config: Option<Config>) -> Result<Option<Config>> {
@@ -343,12 +389,5 @@ fn must_stop() -> Error {
     Error::new(
         1198,
         "This operation cannot be performed with a running replica; run STOP REPLICA first",
-    )
-}
-
-pub(crate) fn no_source() -> Error {
-    Error::new(
-        1200,
-        "The server is not configured as replica; run CHANGE REPLICATION SOURCE TO first",
     )
 }

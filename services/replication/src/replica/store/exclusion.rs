@@ -1,9 +1,8 @@
 //! Keeps promotions and imports apart from each other, and from the statements that would undo
 //! their steps.
 
-use super::handle::Replica;
 use sql_query::store_error;
-use sql_store::{Mode, NamedLock, Wait};
+use sql_store::{Mode, NamedLock, Store, Wait};
 use sql_types::{Error, Result};
 use std::time::Duration;
 
@@ -21,7 +20,10 @@ pub struct Exclusion {
     _of_others: NamedLock,
 }
 
-impl Replica {
+/// Hands out the locks.
+pub struct Locks(pub(super) Store);
+
+impl Locks {
     /// Fails if an import, a promotion or a switchover is running on any node.
     pub async fn exclude_others(&self) -> Result<Exclusion> {
         self.exclude(WAIT).await
@@ -35,13 +37,13 @@ impl Replica {
 
     /// Waits until no other import runs and nobody holds an [`Exclusion`].
     pub(crate) async fn lock_for_import(&self) -> Result<NamedLock> {
-        let session = self.store.session();
+        let session = self.0.session();
         session.lock_name(IMPORT_LOCK, Mode::Exclusive, IMPORT_WAIT).await.map_err(store_error)
     }
 
     async fn exclude(&self, import_wait: Wait) -> Result<Exclusion> {
         const OTHERS: &str = "A promotion, a switchover or another change of the replica";
-        let session = self.store.session();
+        let session = self.0.session();
         let of_imports = session.lock_name(IMPORT_LOCK, Mode::Shared, import_wait).await;
         let of_imports = of_imports.map_err(|error| busy(error, 1872, "An import"))?;
         let of_others = session.lock_name(LOCK, Mode::Exclusive, WAIT).await;

@@ -1,11 +1,13 @@
-//! One node's handle on the replica. The other modules add their operations to it.
+//! One node's handle on the replica. It only joins the parts. What needs several of them,
+//! such as a promotion, is a function of a higher layer.
 
-use crate::database_error;
-use crate::elected_task::ElectedTask;
+use super::control::Control;
+use super::copies::Copies;
+use super::exclusion::Locks;
+use super::xa::Xa;
 use handle::db::Database;
 use kit::resources::Client;
 use sql_store::Store;
-use sql_types::Error;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -13,48 +15,46 @@ use tokio::sync::Notify;
 
 /// One node's part in the replica. Any node can control it.
 pub struct Replica {
+    /// The configuration and the position.
+    pub control: Control,
+    /// The tables that are copied again.
+    pub copies: Copies,
+    /// What keeps promotions and imports apart.
+    pub locks: Locks,
+    /// The source's prepared transactions.
+    pub xa: Xa,
     pub(crate) store: Store,
     pub(crate) db: Database,
-    pub(crate) task: ElectedTask,
     /// Counts what the receiver has read from the source.
     pub(crate) packets: AtomicU64,
     /// Wakes the applier.
     pub(crate) received: Notify,
-    /// Wakes the copier of single tables.
-    pub(crate) copy_is_needed: Notify,
-    /// The snapshot of the last copy that the applier has had to wait for.
-    pub(crate) awaited_snapshot: AtomicU64,
     /// The program and the arguments that fence a former source, if there are any.
     pub(crate) fence_command: Vec<String>,
     /// Makes the requests that are charged for what is read from a source's binlog.
-    pub(crate) client: Client,
-    pub(crate) secrets: kit::secrets::Secrets,
+    client: Client,
 }
 
 impl Replica {
     /// It sends no request until it is used.
     pub fn new(context: &kit::Context, store: Store, fence_command: Vec<String>) -> Arc<Replica> {
-        let (db, task) = (store.database().clone(), ElectedTask::new("sql-replica", context));
-        let (packets, received, copy_is_needed, awaited_snapshot) = Default::default();
-        let client = context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into());
-        let secrets = context.secrets();
         Arc::new(Replica {
+            control: Control::new(context, store.clone()),
+            copies: Copies::new(store.clone()),
+            locks: Locks(store.clone()),
+            xa: Xa(store.clone()),
+            db: store.database().clone(),
             store,
-            db,
-            task,
-            packets,
-            received,
-            copy_is_needed,
-            awaited_snapshot,
+            packets: AtomicU64::new(0),
+            received: Notify::new(),
             fence_command,
-            client,
-            secrets,
+            client: context.resources().client("mysql", (Ipv4Addr::UNSPECIFIED, 0).into()),
         })
     }
 
     /// Lets this node look for a source that a restore may have brought.
     pub fn wake(&self) {
-        self.task.wake();
+        self.control.task.wake();
     }
 
     /// Runs background work as a request, so that it can use the memory budget and the compute pool.
@@ -62,20 +62,5 @@ impl Replica {
         let request = self.client.unlisted();
         request.set_user(b"system user");
         request.scope(Box::pin(work)).await
-    }
-}
-
-/// Lets `?` convert the errors of both layers inside a transaction of the handle.
-pub struct Failure(pub Error);
-
-impl From<handle::db::Error> for Failure {
-    fn from(error: handle::db::Error) -> Failure {
-        Failure(database_error(error))
-    }
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        Failure(error)
     }
 }

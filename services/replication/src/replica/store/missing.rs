@@ -3,7 +3,6 @@
 //! The rows that programs change are replicated, so the replica goes on without them, and its status
 //! names them. A note is written or removed before the applier's position passes its statement.
 
-use super::handle::Replica;
 use super::state::{self, BUCKET};
 use crate::binlog::query::Query;
 use crate::database_error;
@@ -41,20 +40,6 @@ impl MissingProgram {
 fn key(kind: &str, TableName { database, name }: &TableName) -> [String; 3] {
     let name = if kind == "TRIGGER" { name.clone() } else { name.to_lowercase() };
     [kind.into(), database.clone(), name]
-}
-
-impl Replica {
-    /// Notes that a CREATE or an ALTER of a program is left out, unless its table is too.
-    pub async fn note_missing(&self, query: &Query, reason: &str) -> Result<()> {
-        let Subject::Program(program) = Subject::of(query) else { return Ok(()) };
-        let table = program.triggers.first().map(|it| it.table.clone());
-        let config = self.config().await?.unwrap_or_default();
-        if program.verb == "DROP" || table.iter().any(|it| !config.filter().has_table(it)) {
-            return Ok(());
-        }
-        let (kind, name, reason) = (program.kind.into(), program.name, reason.into());
-        add(&self.db, vec![MissingProgram { kind, name, table, reason }]).await
-    }
 }
 
 /// The program that a statement defines, changes or drops.

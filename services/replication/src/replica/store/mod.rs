@@ -1,7 +1,9 @@
 //! What the replica stores, and the operations that change it.
 
 pub mod barrier;
+pub mod catch_up;
 pub mod control;
+pub mod copies;
 pub mod exclusion;
 pub mod handle;
 pub mod missing;

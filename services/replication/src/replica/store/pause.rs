@@ -3,11 +3,8 @@
 //! Its configuration stays as the backup has it. Meanwhile no role runs, no write is forwarded, and
 //! nothing promotes it by itself.
 
-use super::handle::Replica;
 use super::state::CONFIG;
-use crate::database_error;
-use kit::paused::{BUCKET, Work};
-use sql_types::Result;
+use kit::paused::Work;
 
 /// What a restore pauses.
 pub const FOLLOWING: Work = Work {
@@ -16,14 +13,3 @@ pub const FOLLOWING: Work = Work {
     bucket: "_sql_replica",
     piece: |key, _| (key == CONFIG.as_bytes()).then_some(&[]),
 };
-
-impl Replica {
-    /// Call it after reading the configuration, which a restore stores after the mark.
-    pub(crate) async fn is_paused(&self) -> Result<bool> {
-        FOLLOWING.is_paused(&self.db, b"").await.map_err(database_error)
-    }
-
-    pub(crate) async fn end_pause(&self) -> Result<()> {
-        self.db.delete(&BUCKET, FOLLOWING.mark(b"")).await.map_err(database_error)
-    }
-}

@@ -7,9 +7,8 @@
 //! A transaction may be received several times, so each *attempt* has keys of its own. A new attempt
 //! takes the next number and deletes the pieces of lower ones, and only the last can add the segment.
 
-use super::handle::Failure;
 use super::relay;
-use super::state::{BUCKET, Received};
+use super::state::{BUCKET, Failure, Received};
 use crate::binlog::Decoded;
 use crate::binlog::event::Event;
 use crate::binlog::table::damaged;

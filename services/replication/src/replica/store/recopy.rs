@@ -9,22 +9,18 @@
 //!
 //! This state lies beside the applier's position, and the same lock guards it.
 
-use super::control::no_source;
-use super::handle::Replica;
 use super::relay::Relayed;
-use super::state::{Applied, Config, RECOPY};
+use super::state::RECOPY;
 use crate::binlog::event::Event;
-use crate::replica::client::catalog::{self, path};
-use crate::replica::client::columns;
+use crate::replica::client::catalog::path;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::position::place;
-use crate::{COPY_PREFIX, Identity, database_error};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sql_query::schema::TableName;
 use sql_query::store_error;
-use sql_store::{Isolation, KeyRange, Transaction, View};
-use sql_types::{Error, Result};
+use sql_store::{Isolation, KeyRange, Store, Transaction, View};
+use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -75,6 +71,10 @@ struct SourceSnapshot {
 }
 
 impl Recopy {
+    pub async fn newest(store: &Store) -> Result<Recopy> {
+        Recopy::read(&store.begin(Isolation::ReadCommitted), View::Snapshot).await
+    }
+
     /// Call this with the lock of [`Applied`].
     pub async fn load(txn: &Transaction) -> Result<Recopy> {
         Recopy::read(txn, View::Newest).await
@@ -193,90 +193,6 @@ pub fn warn_of_virtual_column(table: &TableName, column: &str) {
         "the SQL replica computes a virtual column itself, and its source may compute other values; \
          COMPARE WITH REPLICATION SOURCE checks them"
     );
-}
-
-impl Replica {
-    /// `COPY TABLE`: has tables copied again as soon as the replica runs.
-    pub async fn copy_again(&self, names: Vec<TableName>) -> Result<()> {
-        let config = self.config().await?.ok_or_else(no_source)?;
-        if let Some(reason) = Self::why_not_copyable(&config) {
-            return Err(Error::new(1872, format!("No table can be copied: {reason}")));
-        }
-        let mut connection = catalog::connect(&config.source).await?;
-        for name in &names {
-            if !config.filter().has_table(name) {
-                let message = format!("The replication filter leaves {} out", path(name));
-                return Err(Error::new(1210, message));
-            }
-            // This fails for a name that the source lacks, or hides from the replica's user.
-            columns::list(&mut connection, name).await?;
-        }
-        connection.quit().await;
-        let since_seconds = self.db.time().await.map_err(database_error)?.as_secs();
-        let added = self.restart_copy(|recopy| {
-            for name in names {
-                let reason = "COPY TABLE has asked for it".into();
-                recopy.add(PendingCopy { name, reason, since_seconds, may_be_dropped: false });
-            }
-        });
-        added.await.map(|()| self.copy_is_needed.notify_one())
-    }
-
-    /// Whether any table is behind the replica's position.
-    pub async fn is_copying(&self) -> Result<bool> {
-        Ok(!self.recopy().await?.is_empty())
-    }
-
-    /// Fails if a table is behind the replica's position, so that the replica must not take writes.
-    pub async fn check_not_copying(&self) -> Result<()> {
-        let Some(first) = self.recopy().await?.names().pop_first() else { return Ok(()) };
-        let message = format!(
-            "Tables such as {} are being copied from the source again; wait until Copying_Tables \
-             in SHOW REPLICA STATUS is empty. If the source is lost, STOP REPLICA and RESET \
-             REPLICA ALL keep them with their old rows, and SET GLOBAL read_only = OFF allows writes",
-            path(&first)
-        );
-        Err(Error::new(1872, message))
-    }
-
-    /// Gives up all copies, and returns their tables.
-    pub async fn forget_copies(&self) -> Result<BTreeSet<TableName>> {
-        let mut names = BTreeSet::new();
-        self.restart_copy(|recopy| names = std::mem::take(recopy).names()).await.map(|()| names)
-    }
-
-    /// What the names of the databases for this cluster's copies begin with. Those of a source that
-    /// is a cluster arrive here too, with its own server id.
-    pub async fn copy_prefix(&self) -> Result<String> {
-        Ok(format!("{COPY_PREFIX}{:x}_", Identity::load(&self.store).await?.server_id))
-    }
-
-    /// Why the applier must stop where it would have a table copied.
-    pub(crate) fn why_not_copyable(config: &Config) -> Option<&'static str> {
-        if config.source.host.is_empty() {
-            Some("there is no source")
-        } else {
-            config.import_filter.is_some().then_some("an import is under way")
-        }
-    }
-
-    pub(crate) async fn recopy(&self) -> Result<Recopy> {
-        Recopy::read(&self.store.begin(Isolation::ReadCommitted), View::Snapshot).await
-    }
-
-    /// Changes the pending tables, and discards their snapshot.
-    pub(crate) async fn restart_copy(&self, change: impl FnOnce(&mut Recopy)) -> Result<()> {
-        let txn = self.store.begin(Isolation::ReadCommitted);
-        Applied::lock(&txn).await?;
-        let old = Recopy::load(&txn).await?;
-        let mut new = old.clone();
-        new.discard_snapshot(&txn);
-        change(&mut new);
-        if new != old {
-            new.write(&txn)?;
-        }
-        txn.commit().await.map(drop).map_err(store_error)
-    }
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@
 //! end of the log has moved past it. The applier deletes it afterwards. Most events of a large
 //! transaction lie outside of its segment, in [pieces].
 
-use super::handle::Failure;
 use super::pieces::{self, Pieces};
-use super::state::{BUCKET, CONFIG, Config, RECEIVED, Received};
+use super::state::{BUCKET, CONFIG, Config, Failure, RECEIVED, Received};
 use crate::binlog::event::Event;
 use crate::binlog::table::damaged;
 use crate::binlog::{Decoded, text};

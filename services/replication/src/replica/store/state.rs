@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_query::store_error;
 use sql_store::{Mode, Transaction, View, Wait};
-use sql_types::Result;
+use sql_types::{Error, Result};
 use std::time::Duration;
 
 /// The bucket of the configuration and the relay log.
@@ -153,4 +153,26 @@ pub async fn read<T: DeserializeOwned>(db: &Database, key: &str) -> Result<Optio
 
 pub async fn write(db: &Database, key: &str, record: &(impl Serialize + Sync)) -> Result<()> {
     db.set(&BUCKET, key, crate::encode(record)).await.map_err(database_error)
+}
+
+pub(crate) fn no_source() -> Error {
+    Error::new(
+        1200,
+        "The server is not configured as replica; run CHANGE REPLICATION SOURCE TO first",
+    )
+}
+
+/// Lets `?` convert the errors of both layers inside a transaction of the handle.
+pub struct Failure(pub Error);
+
+impl From<handle::db::Error> for Failure {
+    fn from(error: handle::db::Error) -> Failure {
+        Failure(database_error(error))
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure(error)
+    }
 }

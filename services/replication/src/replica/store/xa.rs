@@ -6,7 +6,6 @@
 //! statement that reads rows cannot be repeated at the commit. Neither can a cascade, if a session
 //! has meanwhile written child rows without checking foreign keys.
 
-use super::handle::Replica;
 use crate::binlog::event::{self, Event, Splitter};
 use crate::binlog::query::Query;
 use crate::binlog::table::damaged;
@@ -15,7 +14,7 @@ use crate::replica::sql_text::subject;
 use base::codec::DecodeError;
 use bytes::Bytes;
 use sql_query::store_error;
-use sql_store::{Direction, Isolation, KeyRange, Transaction, View};
+use sql_store::{Direction, Isolation, KeyRange, Store, Transaction, View};
 use sql_types::{Error, Result};
 
 /// An id, a slash and the number of a chunk follow.
@@ -167,15 +166,18 @@ pub fn unknown(id: &str) -> Error {
     Error::new(1397, message)
 }
 
-impl Replica {
+/// The source's prepared transactions.
+pub struct Xa(pub(super) Store);
+
+impl Xa {
     /// The ids of the source's XA transactions that are prepared and have not ended.
-    pub async fn prepared_transactions(&self) -> Result<Vec<String>> {
-        prepared(&self.store.begin(Isolation::ReadCommitted)).await
+    pub async fn prepared(&self) -> Result<Vec<String>> {
+        prepared(&self.0.begin(Isolation::ReadCommitted)).await
     }
 
     /// Discards their events, since the replica will not see how they end.
     pub async fn forget_prepared(&self) -> Result<()> {
-        let txn = self.store.begin(Isolation::ReadCommitted);
+        let txn = self.0.begin(Isolation::ReadCommitted);
         for id in prepared(&txn).await? {
             forget(&txn, &id).await?;
         }

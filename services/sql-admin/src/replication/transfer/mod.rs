@@ -105,7 +105,7 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
             verdicts("Replica", compare_with_replica(replica, &server, worker).await?)
         }
         Transfer::Switchover { accepts_uncertain } => {
-            let exclusion = replica.exclude_others().await?;
+            let exclusion = replica.locks.exclude_others().await?;
             let mut copier = Copier::connect(replica, *accepts_uncertain).await?;
             let uncertain = copier.hand_over(worker).await?;
             promotion::promote(session, &exclusion, Promotion::Switchover, &uncertain).await?

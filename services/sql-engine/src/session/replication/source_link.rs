@@ -6,7 +6,7 @@ mod locks;
 pub use locks::SourceLocks;
 
 use crate::session::Session;
-use replication::replica::{Mark, Replica, Source, Upstream};
+use replication::replica::{self, Mark, Replica, Source, Upstream};
 use sql_query::schema::TableName;
 use sql_query::store_error;
 use sql_types::{Error, Result};
@@ -167,7 +167,8 @@ impl Link {
         };
         self.is_writing = false;
         let mark = upstream.mark().await;
-        let is_kept = self.replica.keeps_commit(upstream.source(), mark.as_ref().ok()).await;
+        let is_kept =
+            replica::keeps_commit(&self.replica, upstream.source(), mark.as_ref().ok()).await;
         self.upstream.take_if(|_| mark.as_ref().is_err_and(is_lost));
         self.written = mark.map_or(Written::Unlocated, Written::Before);
         let why = match is_kept {
@@ -183,7 +184,7 @@ impl Link {
             return Ok(());
         };
         // After a promotion, a commit on the former source would never arrive here.
-        match self.replica.forwarding_source().await {
+        match replica::forwarding_source(&self.replica).await {
             Ok(Some(source)) if upstream.is_usable_for(&source) => {}
             Ok(_) => return Err(self.cut(Error::new(1213, "it has changed or gone away"))),
             Err(error) => return Err(self.cut(error)),
@@ -216,7 +217,7 @@ impl Link {
 
     pub async fn await_own_writes(&mut self, timeout: Duration) -> Result<()> {
         if let Written::Unlocated = self.written {
-            self.written = match self.replica.source().await? {
+            self.written = match self.replica.control.source().await? {
                 None => return Err(self.left_behind()),
                 Some(source) => {
                     let mark = async { Upstream::connect(source, false).await?.mark().await };
@@ -225,9 +226,9 @@ impl Link {
             };
         }
         if let Written::Before(mark) = &self.written
-            && !self.replica.reach(mark, timeout).await?
+            && !replica::reach(&self.replica, mark, timeout).await?
         {
-            if self.replica.source().await?.is_none() {
+            if self.replica.control.source().await?.is_none() {
                 return Err(self.left_behind());
             }
             let message = "The replica has not applied this session's writes within \
@@ -253,7 +254,7 @@ pub(crate) async fn check_local_lock(session: &mut Session, function: &str) -> R
     if LOCK_FUNCTIONS.contains(&function)
         && session.catalog.globals.contains_key(SWITCH)
         && session.check_writable().is_err_and(|error| error.code == 1290)
-        && session.engine.replication.replica.source().await?.is_some()
+        && session.engine.replication.replica.control.source().await?.is_some()
     {
         return Err(Error::unsupported(
             "named locks in a stored program, under LOCK TABLES or in an XA transaction while \
