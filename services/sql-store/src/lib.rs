@@ -66,10 +66,7 @@ pub use options::Options;
 pub use spill::Multimap;
 pub use types::{
     Committed, Direction, EVENT_BYTES_MAX, Error, Isolation, KEPT_BYTES_MAX, KEY_BYTES_MAX, Locked,
-    MESSAGE_BYTES_MAX, Mode, Snapshot, TRANSACTION_BYTES_MAX, View, Wait, value_bytes_max,
+    MESSAGE_BYTES_MAX, Mode, Result, Snapshot, TRANSACTION_BYTES_MAX, View, Wait, value_bytes_max,
 };
 
 use handle::locked;
-
-/// The result of a call to the store.
-pub type Result<T> = std::result::Result<T, Error>;

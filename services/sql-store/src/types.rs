@@ -194,3 +194,6 @@ impl Wait {
         if self == Wait::Skip { Wait::No } else { self }
     }
 }
+
+/// The result of a call to the store.
+pub type Result<T> = std::result::Result<T, Error>;

@@ -114,9 +114,10 @@ impl<'a> Reader<'a> {
     /// The same as `decode_event`, unless more of a large transaction must be read first.
     async fn decode_next(&mut self) -> Result<()> {
         match self.entries.front_mut() {
-            Some(entry) if entry.has_more() && !Event::is_whole(&entry.events) => {
-                entry.read_on(self.store).await.map_err(|error| of_feed(error, entry.sequence))
-            }
+            Some(entry) if entry.has_more() && !Event::is_whole(&entry.events) => entry
+                .read_on(self.store.database())
+                .await
+                .map_err(|error| of_feed(error, entry.sequence)),
             _ => self.decode_event(),
         }
     }

@@ -126,7 +126,7 @@ impl Dump {
     pub async fn next(&mut self) -> Result<Option<Vec<Bytes>>> {
         while self.ready.is_empty() {
             if let Some(sending) = &mut self.unfinished {
-                sending.entry.read_on(&self.store).await.map_err(of_feed)?;
+                sending.entry.read_on(self.store.database()).await.map_err(of_feed)?;
             }
             if let Some(sending) = self.unfinished.take() {
                 self.send_part(sending)?;

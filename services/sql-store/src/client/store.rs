@@ -262,12 +262,3 @@ impl Store {
         Ok(true)
     }
 }
-
-impl FeedEntry {
-    /// Appends the next part to `events`, from whose start the caller removes what it has used. It
-    /// fails with [`crate::Error::Trimmed`] if the entry has been deleted meanwhile. The entry stays as it
-    /// is if the call fails or is dropped.
-    pub async fn read_on(&mut self, store: &Store) -> Result<()> {
-        self.add_part(store.database()).await
-    }
-}

@@ -116,7 +116,7 @@ fn writes_events_and_savepoints_in_files_agree_with_a_map() {
             assert_eq!(all(&store.begin(RepeatableRead)).await, Vec::from_iter(rows.clone()));
             let mut entry = store.read_feed(sequence, MINUTE).await.unwrap().remove(0);
             while entry.has_more() {
-                entry.read_on(&store).await.unwrap();
+                entry.read_on(store.database()).await.unwrap();
             }
             assert!(entry.events == events, "the events of round {round} differ");
         }

@@ -56,7 +56,7 @@ impl FeedEntry {
     /// Gives an entry without events the first part of its chunks.
     pub(super) async fn open(mut self, db: &Database, chunks: Chunks) -> Result<FeedEntry> {
         self.unread = Some(chunks);
-        self.add_part(db).await?;
+        self.read_on(db).await?;
         self.length = self.events.len() as u64;
         if self.has_more() {
             let Some(last) = db.get(&BUCKET, chunks.key(chunks.count - 1)).await? else {
@@ -68,7 +68,10 @@ impl FeedEntry {
         Ok(self)
     }
 
-    pub(crate) async fn add_part(&mut self, db: &Database) -> Result<()> {
+    /// Appends the next part to `events`, from whose start the caller removes what it has used. It
+    /// fails with [`crate::Error::Trimmed`] if the entry has been deleted meanwhile. The entry stays as it
+    /// is if the call fails or is dropped.
+    pub async fn read_on(&mut self, db: &Database) -> Result<()> {
         let Some(mut chunks) = self.unread else { return Ok(()) };
         // The parts grow while an event is incomplete, so that a long one is copied only a few times.
         let wanted = PART_CHUNKS.max((self.events.len() / CHUNK_BYTES) as u64);
