@@ -27,7 +27,7 @@ pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> 
         Statement::Alter { users, if_exists, options } => {
             // In MySQL, SET PASSWORD means the caller there, and ALTER USER USER() the definer.
             let login = session.programs.login.as_ref();
-            if login.is_some_and(|it| it.account_name() != session.access.account_name())
+            if login.is_some_and(|it| it.account_name() != session.access().account_name())
                 && users.iter().any(|it| it.user.name.is_none() && it.password.is_some())
             {
                 return Err(Error::unsupported(
@@ -95,10 +95,10 @@ pub struct Accounts<'a> {
 impl<'a> Accounts<'a> {
     pub fn new(session: &'a Session, cx: &'a Context) -> Accounts<'a> {
         Accounts {
-            access: &session.access,
-            users: &session.engine.users,
+            access: session.access(),
+            users: &session.engine().users,
             cx,
-            engine: &session.engine,
+            engine: session.engine(),
         }
     }
 
@@ -237,7 +237,7 @@ impl<'a> Accounts<'a> {
         if let Target::Routine(kind, database, name) = &grant.target {
             let database = session.database_or_current(database.as_deref())?;
             let name = TableName { database, name: name.clone() };
-            if session.engine.newest_catalog().await?.programs.get(*kind, &name).is_none() {
+            if session.engine().newest_catalog().await?.programs.get(*kind, &name).is_none() {
                 return Err(sql_engine::catalog::programs::missing(*kind, &name));
             }
         }
@@ -256,7 +256,7 @@ impl<'a> Accounts<'a> {
     fn warn_of_topic_tables(&self, session: &Session, target: &Target) -> Result<()> {
         let (Target::Database(name) | Target::Table(name, _)) = target else { return Ok(()) };
         let database = session.database_or_current(name.as_deref())?.replace("\\_", "_");
-        if has_topic_tables(&session.catalog, &database) {
+        if has_topic_tables(session.catalog(), &database) {
             let message = format!(
                 "A GRANT on {database} has no effect; give the user rules such as \
                  %S~topics:read:TOPIC, %S~topics:write:TOPIC and %S~topics:group:GROUP"

@@ -59,11 +59,12 @@ async fn round(engine: &Arc<Engine>) -> Result<bool> {
     let lock = engine.store.begin(Isolation::ReadCommitted);
     lock.lock_name(LOCK, Mode::Exclusive, Wait::No).await.map_err(store_error)?;
     session.refresh().await?;
-    let (due, mut news) = (engine.write_counts.due(&session.catalog, ROUND_TABLES_MAX), Vec::new());
+    let (due, mut news) =
+        (engine.write_counts.due(session.catalog(), ROUND_TABLES_MAX), Vec::new());
     for name in &due.tables {
-        let Some(old) = session.catalog.table(name).cloned() else { continue };
+        let Some(old) = session.catalog().table(name).cloned() else { continue };
         let text = format!("ANALYZE TABLE {}", sql_engine::text::quote_name(&name.name));
-        session.process.begin(Some(text.as_bytes()), Some(&name.database));
+        session.process().begin(Some(text.as_bytes()), Some(&name.database));
         let mut cx = session.new_context();
         match maintenance::sample(&mut session, &mut cx, name, Effort::Background, &[]).await {
             Ok(sampled) if is_outdated(&old) || is_news(&sampled) => news.push(sampled),

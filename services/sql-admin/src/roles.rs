@@ -133,8 +133,8 @@ pub fn activate(session: &mut Session, cx: &Context, roles: &Roles) -> Result<()
         Some(own) => choose(&accounts, &directory, own, roles)?,
         None => BTreeSet::new(),
     };
-    session.access.set_roles(chosen);
-    session.plans.invalidate();
+    session.set_roles(chosen);
+    session.forget_plans();
     Ok(())
 }
 

@@ -169,7 +169,7 @@ impl Drop for Run {
 
 /// Returns whether this node is the one that runs an occurrence.
 async fn claim(session: &mut Session, program: &StoredProgram, id: u64, time: i64) -> Result<bool> {
-    let (txn, key) = (session.store.begin(Isolation::ReadCommitted), stored::last_run_key(id));
+    let (txn, key) = (session.store().begin(Isolation::ReadCommitted), stored::last_run_key(id));
     let found = txn.lock_and_get(std::slice::from_ref(&key), Mode::Exclusive, CLAIM_WAIT).await;
     if let Some(Locked::Value(Some(last))) = found.map_err(store_error)?.pop()
         && stored::decode::<LastRun>(&last)?.due >= time
@@ -177,9 +177,10 @@ async fn claim(session: &mut Session, program: &StoredProgram, id: u64, time: i6
         return Ok(false);
     }
     session.catch_up(txn.catalog_version()).await?;
-    let current = session.catalog.programs.get(Kind::Event, &program.name);
+    let current = session.catalog().programs.get(Kind::Event, &program.name);
     let version = |it: &StoredProgram| (it.altered_micros, it.event().map(|it| (it.id, it.status)));
-    if current.is_none_or(|it| version(it) != version(program)) || !is_switched_on(&session.catalog)
+    if current.is_none_or(|it| version(it) != version(program))
+        || !is_switched_on(session.catalog())
     {
         return Err(Error::internal("the event has changed"));
     }
@@ -192,7 +193,7 @@ async fn execute(mut session: Session, program: &Arc<StoredProgram>) {
     let zone = program.event().map_or("SYSTEM", |event| &event.time_zone);
     session.variables.set("time_zone", zone.into());
     session.variables.set("autocommit", true.into());
-    session.engine.statistics.program_runs[Kind::Event as usize].add(1);
+    session.engine().statistics.program_runs[Kind::Event as usize].add(1);
     let run = async {
         session.variables.parse()?;
         execution::run_event(&mut session, program).await?;
@@ -204,7 +205,7 @@ async fn execute(mut session: Session, program: &Arc<StoredProgram>) {
     };
     if let Err(error) = run.await {
         let event = format!("{}.{}", program.name.database, program.name.name);
-        session.engine.statistics.failed_events.add(1);
+        session.engine().statistics.failed_events.add(1);
         tracing::warn!(event, %error, "a SQL event has failed");
     }
     session.release().await;

@@ -80,7 +80,7 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
     };
     Ok(match &show.subject {
         Subject::Databases => {
-            let rows = information_schema::schemata(session, &session.catalog);
+            let rows = information_schema::schemata(session, session.catalog());
             let rows = rows.into_iter().map(|row| vec![row[1].clone()]).collect();
             Listing::of([&*format!("Database{pattern}:name")].into_iter(), rows)
         }
@@ -102,7 +102,7 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
         }
         Subject::CreateTable(name) => definition(session, cx, object(session, name).await?).await?,
         Subject::CreateView(name) => {
-            session.access.require_if_strict(&access::SELECT, &session.resolve(name)?)?;
+            session.access().require_if_strict(&access::SELECT, &session.resolve(name)?)?;
             match object(session, name).await? {
                 Object::Table(stored) => return Err(wrong_kind(&stored.table.name, "VIEW")),
                 view => definition(session, cx, view).await?,
@@ -111,7 +111,7 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
         Subject::CreateDatabase { name, if_not_exists } => {
             let name = database(session, Some(name))?;
             let collation =
-                session.catalog.collation_of(&name).unwrap_or(Collation::Utf8mb3GeneralCi);
+                session.catalog().collation_of(&name).unwrap_or(Collation::Utf8mb3GeneralCi);
             let text = create_table::database(&name, collation, *if_not_exists);
             Listing::with("Database,Create Database", vec![row![name, text]])
         }
@@ -152,8 +152,8 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
             Listing::with("Engine,Support,Comment,Transactions,XA,Savepoints", server::engines())
         }
         Subject::InnodbStatus => {
-            session.access.require_on_server(&access::PROCESS)?;
-            let status = Box::pin(session.engine.incidents.gather()).await.innodb_status();
+            session.access().require_on_server(&access::PROCESS)?;
+            let status = Box::pin(session.engine().incidents.gather()).await.innodb_status();
             Listing::with("Type,Name,Status:text", vec![row!["InnoDB", "", status]])
         }
         Subject::Collations => {
@@ -176,11 +176,11 @@ async fn list(session: &Session, cx: &Context, show: &Show) -> Result<Listing> {
 /// The name of a database that exists and that the user may see.
 fn database(session: &Session, name: Option<&str>) -> Result<String> {
     let name = session.database_or_current(name)?;
-    if !session.sees_database(&session.catalog, &name) {
-        return Err(session.access.database_denied(&name));
+    if !session.sees_database(session.catalog(), &name) {
+        return Err(session.access().database_denied(&name));
     }
     if !system_tables::is_system_database(&name) {
-        session.catalog.collation_of(&name)?;
+        session.catalog().collation_of(&name)?;
     }
     Ok(name)
 }
@@ -191,24 +191,24 @@ async fn object(session: &Session, name: &Name) -> Result<Object> {
     if let Some(temporary) = session.tables.temporary(&name) {
         return Ok(Object::Table(Arc::clone(temporary)));
     }
-    if system_tables::has_topic_tables(&session.catalog, &name.database) {
+    if system_tables::has_topic_tables(session.catalog(), &name.database) {
         return topic_tables::object(session, &name).await;
     }
     check_length(&name.name)?;
-    if !session.access.sees(&name) {
-        session.access.require(&access::SELECT, &name)?;
+    if !session.access().sees(&name) {
+        session.access().require(&access::SELECT, &name)?;
     }
-    let table = match system_tables::monitoring_table(&session.catalog, &name) {
+    let table = match system_tables::monitoring_table(session.catalog(), &name) {
         Some(table) => table,
         None if name.database == INFORMATION_SCHEMA => system_tables::table(&name.name)?,
-        None => return system_tables::object(&session.catalog, &name).cloned(),
+        None => return system_tables::object(session.catalog(), &name).cloned(),
     };
     let empty = empty_table(name, Collation::DEFAULT, false, &Context::default());
     Ok(Object::Table(Arc::new(StoredTable { table, ..empty })))
 }
 
 fn visible<'a>(session: &'a Session, database: &'a str) -> impl Iterator<Item = &'a Object> {
-    session.catalog.objects_in(database).filter(|object| session.access.sees(object.name()))
+    session.catalog().objects_in(database).filter(|object| session.access().sees(object.name()))
 }
 
 async fn tables(
@@ -219,14 +219,14 @@ async fn tables(
 ) -> Result<Listing> {
     let name = database(session, name)?;
     let kind = |object: &Object| if object.as_table().is_some() { "BASE TABLE" } else { "VIEW" };
-    let topics = topic_tables::objects(session, &session.catalog, &name, None).await?;
+    let topics = topic_tables::objects(session, session.catalog(), &name, None).await?;
     let mut rows: Vec<Row> =
         visible(session, &name).chain(&topics).map(|it| row![&*it.name().name, kind(it)]).collect();
     if name == INFORMATION_SCHEMA {
         rows.extend(system_tables::names().map(|name| row![name, "SYSTEM VIEW"]));
     }
-    let monitoring = system_tables::monitoring_names(&session.catalog, &name);
-    let monitoring = monitoring.filter(|table| session.access.sees(table));
+    let monitoring = system_tables::monitoring_names(session.catalog(), &name);
+    let monitoring = monitoring.filter(|table| session.access().sees(table));
     rows.extend(monitoring.map(|table| row![&*table.name, "SYSTEM VIEW"]));
     let (heading, width) = (format!("Tables_in_{name}{pattern}:name"), 1 + usize::from(full));
     rows.iter_mut().for_each(|row| row.truncate(width));
@@ -235,7 +235,7 @@ async fn tables(
 
 async fn table_status(session: &Session, name: Option<&str>) -> Result<Listing> {
     let name = database(session, name)?;
-    let topics = topic_tables::objects(session, &session.catalog, &name, None).await?;
+    let topics = topic_tables::objects(session, session.catalog(), &name, None).await?;
     let objects = visible(session, &name).chain(&topics).collect();
     let headings = "Name:name,Engine,Version:int,Row_format,Rows:uint,Avg_row_length:uint,\
         Data_length:uint,Max_data_length:uint,Index_length:uint,Data_free:uint,Auto_increment:uint,\
@@ -248,7 +248,7 @@ async fn table_status(session: &Session, name: Option<&str>) -> Result<Listing> 
 async fn columns(session: &Session, cx: &Context, name: &Name, full: bool) -> Result<Listing> {
     let rows = match object(session, name).await? {
         Object::Table(stored) => definitions::table_columns(session, &stored.table, cx),
-        Object::View(stored) => definitions::view_columns(session, &session.catalog, &stored)?,
+        Object::View(stored) => definitions::view_columns(session, session.catalog(), &stored)?,
     };
     if !full {
         let headings = "Field,Type:text,Null,Key,Default:text,Extra";
@@ -269,16 +269,16 @@ async fn definition(session: &Session, cx: &Context, object: Object) -> Result<L
             )
         }
         Object::View(stored) => {
-            session.access.require_if_strict(&access::SHOW_VIEW, &stored.view.name)?;
+            session.access().require_if_strict(&access::SHOW_VIEW, &stored.view.name)?;
             let collation = stored.view.collation.unwrap_or(Collation::DEFAULT);
             // A view whose table is missing is shown as it is stored.
-            let view = expanded_view(session, &session.catalog, &stored.view, restate_view);
+            let view = expanded_view(session, session.catalog(), &stored.view, restate_view);
             let view = match view {
                 Err(error) if !error.is_interruption() => stored.view.clone(),
                 view => view?,
             };
             let stored = StoredView { view, ..StoredView::clone(stored) };
-            let definer = stored.shown_definer(session.access.definer_for(&stored.definer));
+            let definer = stored.shown_definer(session.access().definer_for(&stored.definer));
             let text = create_table::view(&stored, &definer);
             let row = row![name, text, "utf8mb4", collation.name()];
             let headings = "View,Create View,character_set_client,collation_connection";

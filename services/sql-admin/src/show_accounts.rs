@@ -24,16 +24,16 @@ pub async fn grants(
 ) -> Result<Listing> {
     let (accounts, user) = (Accounts::new(session, cx), user.unwrap_or(&User::CURRENT));
     let directory = accounts.read();
-    let denied = || session.access.table_denied("SELECT", "user");
+    let denied = || session.access().table_denied("SELECT", "user");
     let account = visible(&accounts, &directory, user, denied)?.ok_or_else(|| no_grant(user))?;
     let active = match using {
         Some(roles) => roles::choose(&accounts, &directory, account, roles)?,
-        None if accounts.is_own(account) => session.access.roles() & &account.roles,
+        None if accounts.is_own(account) => session.access().roles() & &account.roles,
         None => Default::default(),
     };
     let name = accounts.shown_name(account);
     let grantee = format!("{}@{}", quote_name(name), quote_name(&account.host));
-    let creators = Creators::read(&*session.engine.newest_catalog().await?, &directory);
+    let creators = Creators::read(&*session.engine().newest_catalog().await?, &directory);
     let grantees = [vec![account], directory.closure(&active)].concat();
     let rules = Vec::from_iter(grantees.into_iter().flat_map(|it| creators.with_grants(it)));
     let mut lines = match account.user.administrator {
@@ -49,7 +49,7 @@ pub async fn grants(
 pub async fn create_user(session: &Session, cx: &Context, user: &User) -> Result<Listing> {
     let accounts = Accounts::new(session, cx);
     let directory = accounts.read();
-    let denied = || session.access.database_denied("mysql");
+    let denied = || session.access().database_denied("mysql");
     let account = visible(&accounts, &directory, user, denied)?;
     let account = account.ok_or_else(|| failed("SHOW CREATE USER", user))?;
     let mut text =

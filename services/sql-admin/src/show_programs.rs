@@ -16,7 +16,7 @@ const SETTINGS: &str = "character_set_client,collation_connection,Database Colla
 
 /// The programs of a kind. Triggers and events are those of one database.
 pub async fn list(session: &Session, kind: Kind, database: Option<&str>) -> Result<Listing> {
-    let catalog = &session.catalog;
+    let catalog = session.catalog();
     let (mut rows, headings, positions): (_, _, &[usize]) = match kind {
         Kind::Trigger => (
             programs::triggers(session, catalog),
@@ -49,11 +49,11 @@ pub fn filtered_column(kind: Kind) -> usize {
 }
 
 pub fn definition(session: &Session, kind: Kind, name: &Name) -> Result<Listing> {
-    let (name, access) = (session.resolve(name)?, &session.access);
+    let (name, access) = (session.resolve(name)?, session.access());
     if kind == Kind::Event {
         access.require_database(&access::EVENT, &name.database)?;
     }
-    let found = session.catalog.programs.get(kind, &name).filter(|it| is_visible(access, it));
+    let found = session.catalog().programs.get(kind, &name).filter(|it| is_visible(access, it));
     let program = found.ok_or_else(|| match kind {
         Kind::Trigger | Kind::Event => missing(kind, &name),
         _ => Error::new(1305, format!("{} {} does not exist", kind.name(), name.name)),

@@ -47,7 +47,7 @@ pub(crate) async fn database(
     collation: Option<Collation>,
 ) -> Result<u64> {
     let name = op.session.database_or_current(name)?;
-    op.session.access.require_database(&access::ALTER, &name)?;
+    op.session.access().require_database(&access::ALTER, &name)?;
     let mut edit = op.edit().await?;
     let collation = collation.unwrap_or(edit.catalog().collation_of(&name)?).name().to_owned();
     edit.put(Record::Database { name: name.clone(), collation })?;
@@ -207,11 +207,11 @@ async fn define(
     let mut new = table_definition::apply(&old, op.cx, changes)?;
     let (table, strict) =
         (Arc::make_mut(&mut new.table), op.session.variables.settings.foreign_key_checks);
-    references::check(&op.session.catalog, &old.table, table, strict)?;
+    references::check(op.session.catalog(), &old.table, table, strict)?;
     conversion::check_added_zeros(op, &old.table, table).await?;
     replica_safety::prepare(op, &old.table, &mut new, changes).await?;
-    if !op.session.catalog.objects.contains_key(&new_name) {
-        references::check_as_parent(&op.session.catalog, (&new_name, &new), strict)?;
+    if !op.session.catalog().objects.contains_key(&new_name) {
+        references::check_as_parent(op.session.catalog(), (&new_name, &new), strict)?;
     }
     let next_id = operation::next_id(changes);
     let (name, emptied_partitions) = (new_name, Vec::new());
@@ -227,18 +227,18 @@ fn check_privileges(op: &Operation, name: &TableName, changes: &[Change]) -> Res
         }
     }
     if op.session.tables.is_temporary(name) {
-        op.session.access.require_in_database(&access::TEMPORARY, &new_name)?;
+        op.session.access().require_in_database(&access::TEMPORARY, &new_name)?;
         if new_name != *name && op.session.tables.is_temporary(&new_name) {
             return Err(Error::table_exists(&new_name.name));
         }
         return Ok(new_name);
     }
-    let by_index = only_changes_indexes(changes) && op.session.access.may(&access::INDEX, name);
-    op.session.access.require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
+    let by_index = only_changes_indexes(changes) && op.session.access().may(&access::INDEX, name);
+    op.session.access().require(if by_index { &access::INDEX } else { &access::ALTER }, name)?;
     if let Some(PartitionChange::Drop(_) | PartitionChange::Truncate(_)) =
         table_definition::partitions::clause(changes)
     {
-        op.session.access.require(&access::DROP, name)?;
+        op.session.access().require(&access::DROP, name)?;
     }
     if new_name != *name {
         check_rename(op, name, &new_name)?;
@@ -286,7 +286,7 @@ async fn copy_locked(
 ) -> Result<u64> {
     let id = op.new_table_id().await?;
     Arc::make_mut(new).id = id;
-    op.session.engine.scratch.mark(&op.session.store, id).await?;
+    op.session.engine().scratch.mark(op.session.store(), id).await?;
     // The session removes the copy after the statement, unless its mark is taken off by then.
     op.session.tables.discard(id);
     numbering::begin(op, old, new, changes).await?;
@@ -302,7 +302,7 @@ fn related(catalog: &Catalog, old: &TableName, new: &TableName) -> BTreeSet<Tabl
 
 fn check_rename(op: &Operation, old: &TableName, new: &TableName) -> Result<()> {
     check_name(&new.name, 1103, "table")?;
-    let access = &op.session.access;
+    let access = op.session.access();
     access.require(&access::ALTER, old)?;
     access.require(&access::DROP, old)?;
     access.require(&access::CREATE, new)?;

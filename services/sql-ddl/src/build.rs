@@ -59,7 +59,7 @@ pub async fn start(op: &mut Operation<'_>, old: &StoredTable, mut new: StoredTab
         is_unlogged: !op.session.variables.logs_changes,
         mode: Some(op.cx.mode.0),
     });
-    let _owner = lock_as_owner(&op.session.store, &owner_lock(&new.table)).await?;
+    let _owner = lock_as_owner(op.session.store(), &owner_lock(&new.table)).await?;
     let mut edit = op.edit().await?;
     edit.put_table(new.clone())?;
     op.session.replay.store_checkpoint(edit.transaction()).await?;
@@ -87,7 +87,8 @@ async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     let owner = engine.store.session();
     let _owner = lock_as_owner(&owner, &owner_lock(&stored.table)).await?;
     let mut session = Session::internal(Arc::clone(engine)).await?;
-    let Some(build) = stored.build.as_ref().filter(|_| is_running(&session.catalog, &stored.table))
+    let Some(build) =
+        stored.build.as_ref().filter(|_| is_running(session.catalog(), &stored.table))
     else {
         return Ok(());
     };
@@ -97,7 +98,7 @@ async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
     session.variables.logs_changes = !build.is_unlogged;
     let (text, mut cx) = (build.statement.as_bytes(), session.new_context());
     cx.mode = build.mode.map_or(cx.mode, SqlMode);
-    session.process.begin(Some(text), session.database.as_deref());
+    session.process().begin(Some(text), session.database.as_deref());
     let result = run(&mut Operation::new(&mut session, &mut cx, text), stored).await;
     result.inspect_err(|error| tracing::info!(%error, "a resumed index build has failed"))
 }
@@ -105,8 +106,8 @@ async fn take_over(engine: &Arc<Engine>, stored: &StoredTable) -> Result<()> {
 /// Steps 2 and 3.
 async fn run(op: &mut Operation<'_>, stored: &StoredTable) -> Result<()> {
     let filled = fill(op, &stored.table).await;
-    op.session.process.forget_interruption();
-    let _limit = op.session.process.suspend_limit();
+    op.session.process().forget_interruption();
+    let _limit = op.session.process().suspend_limit();
     loop {
         op.restart().await;
         match finish(op, stored, filled.is_ok()).await {
@@ -124,12 +125,12 @@ async fn fill(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
     let (writer, mut size) = (TableWriter::new(unrelated, op.session, op.cx)?, BATCH_ROWS_FIRST);
     let usual_wait = op.session.variables.settings.lock_wait;
     loop {
-        op.session.process.check()?;
+        op.session.process().check()?;
         // A batch that waits while it holds locks could make a client's transaction the victim of
         // a deadlock. So it gives way, and only a batch of one row waits.
         let wait = if size == 1 { Duration::from_secs(1) } else { Duration::ZERO };
         op.session.variables.settings.lock_wait = wait;
-        let txn = op.session.store.begin(Isolation::ReadCommitted);
+        let txn = op.session.store().begin(Isolation::ReadCommitted);
         let result = batch(op, &txn, &writer, table, size).await;
         op.session.variables.settings.lock_wait = usual_wait;
         txn.rollback().await;
@@ -156,13 +157,13 @@ async fn batch(
     let wait = Wait::For(Duration::from_secs(10));
     txn.lock(std::slice::from_ref(&key), Mode::Exclusive, wait).await.map_err(store_error)?;
     op.session.catch_up(txn.catalog_version()).await?;
-    if !is_running(&op.session.catalog, table) {
+    if !is_running(op.session.catalog(), table) {
         return Ok(None);
     }
     let found = txn.get(&key, View::Newest).await.map_err(store_error)?;
     let found = found.map(|bytes| stored::decode::<Progress>(&bytes)).transpose()?;
     let done = found.filter(|done| done.next_index_id == table.next_index_id).unwrap_or_default();
-    op.session.process.set_state(format!("building index: {} rows done", done.rows));
+    op.session.process().set_state(format!("building index: {} rows done", done.rows));
     let rows = writer.read_rows(op.environment(txn), done.after.as_deref(), size, true).await?;
     let Some(last) = rows.last() else { return Ok(None) };
     for index in table.indexes.iter().filter(|index| index.state != IndexState::Public) {

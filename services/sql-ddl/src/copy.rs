@@ -152,7 +152,7 @@ pub async fn rows(
 
 /// Lets one counter go on where another is.
 pub async fn counter(op: &Operation<'_>, from: &[u8], to: &[u8]) -> Result<()> {
-    let last = op.session.engine.store.counter(from).await.map_err(store_error)?;
+    let last = op.session.engine().store.counter(from).await.map_err(store_error)?;
     op.txn.set_counter(to, last).await.map_err(store_error)
 }
 
@@ -213,9 +213,9 @@ impl Batches {
         &mut self,
         op: &mut Operation<'_>,
     ) -> Result<Option<(Transaction, Vec<StoredRow>)>> {
-        op.session.process.check()?;
-        op.session.process.set_state(format!("{}: {} rows done", self.state, self.count));
-        let txn = op.session.store.begin(Isolation::ReadCommitted);
+        op.session.process().check()?;
+        op.session.process().set_state(format!("{}: {} rows done", self.state, self.count));
+        let txn = op.session.store().begin(Isolation::ReadCommitted);
         let (environment, after) = (op.environment(&txn), self.after.as_deref());
         let rows = match self.order.filter(|index| *index != IndexId::PRIMARY) {
             Some(index) => self.reader.read_rows_by(environment, index, after, self.size).await?,

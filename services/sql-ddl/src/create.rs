@@ -51,7 +51,7 @@ pub async fn database(
     collation: Option<Collation>,
 ) -> Result<u64> {
     check_name(name, 1102, "database")?;
-    op.session.access.require_database(&access::CREATE, name)?;
+    op.session.access().require_database(&access::CREATE, name)?;
     let mut edit = op.edit().await?;
     let is_built_in = sql_engine::schema::system_tables::has_topic_tables(edit.catalog(), name);
     if is_built_in || edit.catalog().databases.contains_key(name) {
@@ -67,11 +67,11 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     let name = op.session.resolve(&statement.name)?;
     check_name(&name.name, 1103, "table")?;
     if statement.temporary {
-        op.session.access.require_in_database(&access::TEMPORARY, &name)?;
+        op.session.access().require_in_database(&access::TEMPORARY, &name)?;
     } else {
-        op.session.access.require(&access::CREATE, &name)?;
+        op.session.access().require(&access::CREATE, &name)?;
         if statement.query.is_some() {
-            op.session.access.require_if_strict(&access::INSERT, &name)?;
+            op.session.access().require_if_strict(&access::INSERT, &name)?;
         }
     }
     let exists = if statement.temporary {
@@ -81,10 +81,10 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         let mut wanted = parents(op, &name, &statement.changes)?;
         // A table that exists is not locked, so that IF NOT EXISTS does not wait for its users.
         wanted.insert(name.clone());
-        if !op.session.catalog.objects.contains_key(&name) {
+        if !op.session.catalog().objects.contains_key(&name) {
             op.lock(|_| wanted.clone()).await?;
         }
-        op.session.catalog.objects.contains_key(&name)
+        op.session.catalog().objects.contains_key(&name)
     };
     if exists {
         op.tolerate(statement.if_not_exists, Error::table_exists(&name.name))?;
@@ -101,7 +101,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
     let columns = source.as_ref().map_or(&[][..], |source| &source.columns);
     let mut stored = define(op, name, statement, columns)?;
     let strict = op.session.variables.settings.foreign_key_checks;
-    references::check_as_parent(&op.session.catalog, (&stored.table.name, &stored), strict)?;
+    references::check_as_parent(op.session.catalog(), (&stored.table.name, &stored), strict)?;
     let id = op.new_table_id().await?;
     Arc::make_mut(&mut stored.table).id = id;
     if let Some(next @ 2..) = operation::next_id(&statement.changes) {
@@ -109,7 +109,7 @@ pub async fn table(op: &mut Operation<'_>, statement: &CreateTable) -> Result<Ou
         op.txn.set_counter(&counter, next - 1).await.map_err(store_error)?;
     }
     if statement.temporary {
-        op.session.engine.scratch.mark(&op.session.store, id).await?;
+        op.session.engine().scratch.mark(op.session.store(), id).await?;
     }
     let filled = match source.zip(statement.query.as_ref()) {
         Some((source, (_, on_duplicate))) => fill(op, &stored.table, source, *on_duplicate).await,
@@ -156,7 +156,7 @@ pub fn parents(
     for change in changes {
         if let Change::AddForeignKey(spec) = change {
             let parent = constraints::parent_name(child, spec);
-            op.session.access.require(&access::REFERENCES, &parent)?;
+            op.session.access().require(&access::REFERENCES, &parent)?;
             parents.insert(parent);
         }
     }
@@ -169,12 +169,12 @@ fn define(
     statement: &CreateTable,
     selected: &[ResultColumn],
 ) -> Result<StoredTable> {
-    let catalog = &op.session.catalog;
+    let catalog = op.session.catalog();
     let collation = catalog.collation_of(&name.database)?;
     let mut empty = empty_table(name, collation, statement.temporary, op.cx);
     if let Some(like) = &statement.like {
         let source = op.session.resolve(like)?;
-        op.session.access.require(&access::SELECT, &source)?;
+        op.session.access().require(&access::SELECT, &source)?;
         let copy = copy_of(&*op.session.base_table(&source)?, empty);
         if statement.temporary && copy.has_search_format() {
             // This gives the error for partitions or a FULLTEXT index in a temporary table.

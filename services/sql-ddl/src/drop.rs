@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// Returns how many tables and views the database had.
 pub async fn database(op: &mut Operation<'_>, name: &str, if_exists: bool) -> Result<u64> {
-    op.session.access.require_database(&access::DROP, name)?;
+    op.session.access().require_database(&access::DROP, name)?;
     let names = |catalog: &Catalog| catalog.objects_in(name).map(|o| o.name().clone()).collect();
     op.lock(names).await?;
     let mut edit = op.edit().await?;
@@ -29,7 +29,7 @@ pub async fn database(op: &mut Operation<'_>, name: &str, if_exists: bool) -> Re
     programs::drop_all(&mut edit, name)?;
     edit.remove(Key::Database(name.to_owned()))?;
     op.publish_database(edit, name).await?;
-    scratch::forget_counters(&op.session.store, &dropped).await;
+    scratch::forget_counters(op.session.store(), &dropped).await;
     op.session.database.take_if(|current| current == name);
     Ok(names.len() as u64)
 }
@@ -46,9 +46,9 @@ pub async fn tables(
         let repeated = Error::new(1066, format!("Not unique table/alias: '{}'", name.name));
         let is_temporary = op.session.tables.is_temporary(&name);
         if !is_temporary && !only_temporary {
-            op.session.access.require(&access::DROP, &name)?;
+            op.session.access().require(&access::DROP, &name)?;
             op.session.locks.check_write(&name)?;
-            op.session.catalog.check_not_built_in(&name.database)?;
+            op.session.catalog().check_not_built_in(&name.database)?;
         }
         // A function or a trigger must not take a table away from the statement that runs it.
         let in_use = &op.session.programs.tables_in_use;
@@ -63,7 +63,7 @@ pub async fn tables(
         op.lock(|_| stored.clone()).await?;
     }
     let logged = logged_drop(&stored, op.session.database.as_deref(), if_exists);
-    let exists = |name: &TableName| !only_temporary && op.session.catalog.table(name).is_some();
+    let exists = |name: &TableName| !only_temporary && op.session.catalog().table(name).is_some();
     let (stored, missing): (BTreeSet<_>, BTreeSet<_>) = stored.into_iter().partition(exists);
     if !missing.is_empty() {
         op.tolerate(if_exists, unknown_tables(&missing))?;
@@ -72,7 +72,7 @@ pub async fn tables(
         let mut edit = op.edit().await?;
         let dropped = remove(op, &mut edit, &stored)?;
         op.publish_text(edit, logged.as_bytes()).await?;
-        scratch::forget_counters(&op.session.store, &dropped).await;
+        scratch::forget_counters(op.session.store(), &dropped).await;
     }
     temporary.iter().for_each(|name| op.session.tables.remove(name));
     Ok(())
@@ -82,7 +82,7 @@ pub async fn tables(
 pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     let name = op.session.resolve(name)?;
     if !op.session.tables.is_temporary(&name) {
-        op.session.access.require(&access::DROP, &name)?;
+        op.session.access().require(&access::DROP, &name)?;
         op.session.locks.check_write(&name)?;
         op.lock(|_| [name.clone()].into()).await?;
     }
@@ -90,7 +90,7 @@ pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     let table = Arc::new(Table { id, ..Table::clone(&old.table) });
     let mut new = StoredTable { table, statistics: None, ..StoredTable::clone(&old) };
     if old.table.temporary {
-        op.session.engine.scratch.mark(&op.session.store, id).await?;
+        op.session.engine().scratch.mark(op.session.store(), id).await?;
         op.session.tables.remove(&name);
         op.session.tables.add(new);
         return Ok(());
@@ -110,7 +110,7 @@ pub async fn truncate(op: &mut Operation<'_>, name: &Name) -> Result<()> {
     scratch::destroy(&op.txn, old.table.id);
     edit.put_table(new)?;
     op.publish(edit).await?;
-    scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
+    scratch::forget_counters(op.session.store(), &[Arc::clone(&old.table)]).await;
     Ok(())
 }
 

@@ -99,7 +99,7 @@ pub fn execute<'a>(
             cx.mode = mode;
             session.programs.table_in_creation = outer;
             (session.tables.overlay, session.tables.is_filling) = (None, false);
-            session.plans.invalidate();
+            session.forget_plans();
             txn.rollback().await;
             match result {
                 Err(error) if order.retries(&error, attempt) && !is_temporary => attempt += 1,

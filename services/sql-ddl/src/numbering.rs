@@ -50,7 +50,7 @@ pub(super) async fn begin(
         (Some(_), Some(first @ 2..)) => first - 1,
         (Some(_), None) if continues(old, new) => {
             let former = layout::auto_increment_counter(old.id);
-            op.session.engine.store.counter(&former).await.map_err(store_error)?
+            op.session.engine().store.counter(&former).await.map_err(store_error)?
         }
         _ => return Ok(()),
     };

@@ -31,7 +31,7 @@ pub struct Operation<'a> {
 
 impl<'a> Operation<'a> {
     pub fn new(session: &'a mut Session, cx: &'a mut Context, text: &'a [u8]) -> Operation<'a> {
-        let txn = session.store.begin(Isolation::ReadCommitted);
+        let txn = session.store().begin(Isolation::ReadCommitted);
         Operation { session, cx, txn, text, order: LockOrder::default() }
     }
 
@@ -39,7 +39,7 @@ impl<'a> Operation<'a> {
     /// for index builds, rebuilds and repetitions of rows on them to end.
     pub async fn lock(&mut self, wanted: impl Fn(&Catalog) -> BTreeSet<TableName>) -> Result<()> {
         self.lock_during(None, &wanted).await?;
-        let names = wanted(&self.session.catalog);
+        let names = wanted(self.session.catalog());
         names.iter().try_for_each(|name| protection::check(self.session, &name.database))
     }
 
@@ -56,8 +56,8 @@ impl<'a> Operation<'a> {
         };
         let (mut held, mut waited) = (BTreeSet::new(), Duration::ZERO);
         loop {
-            let names = wanted(&self.session.catalog);
-            let catalog = &self.session.catalog;
+            let names = wanted(self.session.catalog());
+            let catalog = self.session.catalog();
             if let Some(state) = names.iter().find_map(|name| awaited(catalog.table(name)?)) {
                 let is_rebuilt = |name| catalog.table(name).is_some_and(|it| it.rebuild.is_some());
                 if own.is_none() && self.session.locks.has_tables() && names.iter().any(is_rebuilt)
@@ -70,11 +70,11 @@ impl<'a> Operation<'a> {
                     return Err(store_error(sql_store::Error::LockTimeout));
                 }
                 waited += BUILD_POLL;
-                self.session.process.set_state(state);
+                self.session.process().set_state(state);
                 // The build needs these locks to finish.
                 self.restart().await;
                 held.clear();
-                self.session.process.interruptible(tokio::time::sleep(BUILD_POLL)).await?;
+                self.session.process().interruptible(tokio::time::sleep(BUILD_POLL)).await?;
                 self.session.refresh().await?;
             } else if names.is_subset(&held) {
                 return Ok(());
@@ -89,7 +89,7 @@ impl<'a> Operation<'a> {
     }
 
     pub async fn lock_table(&mut self, name: &TableName) -> Result<()> {
-        let (process, lock) = (&self.session.process, metadata_lock(name));
+        let (process, lock) = (self.session.process(), metadata_lock(name));
         let wait = Wait::For(self.session.variables.metadata_lock_wait());
         process.set_state("Waiting for table metadata lock");
         let locked = process.interruptible(self.txn.lock_name(&lock, Mode::Exclusive, wait)).await;
@@ -100,18 +100,18 @@ impl<'a> Operation<'a> {
     /// Releases the locks, and goes on in a new transaction.
     pub async fn restart(&mut self) {
         self.txn.rollback().await;
-        self.txn = self.session.store.begin(Isolation::ReadCommitted);
+        self.txn = self.session.store().begin(Isolation::ReadCommitted);
     }
 
     pub async fn edit(&mut self) -> Result<Edit> {
-        let engine = &self.session.engine;
+        let engine = self.session.engine();
         // A statement that has been killed still cleans up, so only a long wait can be interrupted.
         let brief = Duration::from_secs(1);
         let begin = |wait| Edit::begin_within(wait, &engine.store, &engine.catalog, &self.txn);
         let mut edit = match begin(brief).await {
             Err(error) if error.code == 1205 => {
                 let rest = self.session.variables.metadata_lock_wait().saturating_sub(brief);
-                self.session.process.interruptible(Box::pin(begin(rest))).await??
+                self.session.process().interruptible(Box::pin(begin(rest))).await??
             }
             begun => begun?,
         };

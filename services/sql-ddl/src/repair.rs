@@ -125,7 +125,7 @@ impl Repair {
     async fn run(&self, engine: &Arc<Engine>) -> Result<()> {
         let session = &mut Session::internal(Arc::clone(engine)).await?;
         let text = format!("REPAIR TABLE {}", sql_engine::text::quote_name(&self.table.name));
-        session.process.begin(Some(text.as_bytes()), Some(&self.table.database));
+        session.process().begin(Some(text.as_bytes()), Some(&self.table.database));
         self.lock_table(session).await?.rollback().await;
         self.pass(session, Pass::RemoveStale).await?;
         self.pass(session, Pass::AddMissing).await?;
@@ -139,7 +139,7 @@ impl Repair {
     async fn lock_table(&self, session: &mut Session) -> Result<Transaction> {
         let (lock, mut attempt) = (metadata_lock(&self.table), 1);
         loop {
-            let txn = session.store.begin(Isolation::ReadCommitted);
+            let txn = session.store().begin(Isolation::ReadCommitted);
             let locked = txn.lock_name(&lock, Mode::Exclusive, Wait::For(LOCK_WAIT)).await;
             let Err(error) = locked else { return Ok(txn) };
             txn.rollback().await;
@@ -155,11 +155,11 @@ impl Repair {
     async fn pass(&self, session: &mut Session, pass: Pass) -> Result<()> {
         let (mut after, mut size, mut duplicate) = (None::<Bytes>, BATCH_ROWS, None);
         loop {
-            session.process.check()?;
+            session.process().check()?;
             // As in a build, a batch gives way to clients, and only a batch of one row waits.
             session.variables.settings.lock_wait =
                 if size == 1 { LOCK_WAIT } else { Duration::ZERO };
-            let txn = session.store.begin(Isolation::ReadCommitted);
+            let txn = session.store().begin(Isolation::ReadCommitted);
             let result = self.batch(session, &txn, pass, after.as_deref(), size).await;
             txn.rollback().await;
             match result {
@@ -186,7 +186,7 @@ impl Repair {
         let lock = metadata_lock(&self.table);
         txn.lock_name(&lock, Mode::Shared, Wait::For(LOCK_WAIT)).await.map_err(store_error)?;
         session.catch_up(txn.catalog_version()).await?;
-        let table = Table::clone(&self.find(&session.catalog)?.table);
+        let table = Table::clone(&self.find(session.catalog())?.table);
         let table = Arc::new(Table { foreign_keys: Vec::new(), ..table });
         let context = &mut session.new_context();
         let writer = TableWriter::new(table, session, context)?;

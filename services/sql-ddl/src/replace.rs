@@ -35,7 +35,7 @@ pub fn tables<'a>(
         op.lock(|_| dropped.iter().chain(copies.keys()).chain(copies.values()).cloned().collect())
             .await?;
         if !dropped.is_empty() && !copies.is_empty() {
-            let txn = op.session.store.begin(Isolation::ReadCommitted);
+            let txn = op.session.store().begin(Isolation::ReadCommitted);
             binlog::definition(op.session, op.cx, &txn, (None, op.text)).await?;
             txn.commit().await.map_err(store_error)?;
         }
@@ -54,7 +54,7 @@ pub fn tables<'a>(
         let renaming = format!("RENAME TABLE {}", steps.join(", "));
         op.publish_as(edit, None, if steps.is_empty() { &removal } else { &renaming }.as_bytes())
             .await?;
-        scratch::forget_counters(&op.session.store, &old).await;
+        scratch::forget_counters(op.session.store(), &old).await;
         Ok(())
     })
 }

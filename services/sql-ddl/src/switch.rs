@@ -85,12 +85,12 @@ async fn replace(
     if old_id == new_id {
         build::destroy_dropped_indexes(op, &old.table, &new.table);
     } else {
-        op.session.engine.scratch.unmark(&op.txn, new_id).await?;
+        op.session.engine().scratch.unmark(&op.txn, new_id).await?;
         scratch::destroy(&op.txn, old_id);
     }
     let (table, repeats) = (Arc::clone(&new.table), new.repeats_rows);
     let _owner = match repeats {
-        true => Some(lock_as_owner(&op.session.store, &repeat::owner_lock(&table)).await?),
+        true => Some(lock_as_owner(op.session.store(), &repeat::owner_lock(&table)).await?),
         false => None,
     };
     let mut edit = op.edit().await?;
@@ -109,7 +109,7 @@ async fn replace(
     published?;
     if old_id != new_id {
         op.session.tables.keep(new_id);
-        scratch::forget_counters(&op.session.store, &[Arc::clone(&old.table)]).await;
+        scratch::forget_counters(op.session.store(), &[Arc::clone(&old.table)]).await;
     }
     // The statement has succeeded, and another session logs the rows if this one cannot.
     if repeats && let Err(error) = repeat::run(op.session, &table).await {

@@ -17,11 +17,11 @@ use std::sync::Arc;
 pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()> {
     let name = op.session.resolve(&statement.name)?;
     check_name(&name.name, 1103, "table")?;
-    op.session.access.require(&access::CREATE_VIEW, &name)?;
+    op.session.access().require(&access::CREATE_VIEW, &name)?;
     if statement.existing != ExistingView::Forbidden {
-        op.session.access.require(&access::DROP, &name)?;
+        op.session.access().require(&access::DROP, &name)?;
     }
-    let user = &op.session.access;
+    let user = op.session.access();
     let named = statement.definer.as_ref().map(|it| user.user_of(it));
     let (definer, account) = match named.filter(|name| name != user.user()) {
         Some(other) if other != user.account_name() => {
@@ -45,9 +45,9 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
         (Ok(Object::View(_)), _) => edit.remove(Key::Object(name.clone()))?,
     }
     // The query is planned without the old view, so that no view comes to contain itself.
-    let catalog = std::mem::replace(&mut op.session.catalog, Arc::new(edit.catalog().clone()));
+    let catalog = op.session.replace_catalog(Arc::new(edit.catalog().clone()));
     let columns = column_names(op, statement);
-    op.session.catalog = catalog;
+    op.session.replace_catalog(catalog);
     let query = sql_query::syntax::portable(&statement.query, op.cx.mode)?;
     let default_database = op.session.database.clone();
     let (columns, account) = (columns?, (!statement.runs_as_invoker).then_some(account));
@@ -75,7 +75,7 @@ pub async fn create(op: &mut Operation<'_>, statement: &CreateView) -> Result<()
 pub async fn drop(op: &mut Operation<'_>, names: &[Name], if_exists: bool) -> Result<()> {
     let names =
         names.iter().map(|name| op.session.resolve(name)).collect::<Result<BTreeSet<_>>>()?;
-    names.iter().try_for_each(|name| op.session.access.require(&access::DROP, name))?;
+    names.iter().try_for_each(|name| op.session.access().require(&access::DROP, name))?;
     let (mut edit, mut missing) = (op.edit().await?, BTreeSet::new());
     let mut logged = Vec::new();
     for name in &names {

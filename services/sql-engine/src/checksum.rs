@@ -26,7 +26,7 @@ pub async fn run(
     for name in names {
         let name = session.resolve(name)?;
         if !session.tables.is_temporary(&name) {
-            session.access.require(&access::SELECT, &name)?;
+            session.access().require(&access::SELECT, &name)?;
         }
         let checksum = match sum(session, cx, &name, is_quick).await {
             Err(error) if matches!(error.code, 1049 | 1146 | 1347) => {

@@ -46,17 +46,17 @@ impl sql_query::Session for Session {
             return Ok(Some(Relation::Table(Arc::clone(table))));
         }
         self.plans.asked.read_catalog = true;
-        if system_tables::has_topic_tables(&self.catalog, &name.database) {
+        if system_tables::has_topic_tables(self.catalog(), &name.database) {
             return Ok(Some(Relation::Table(topic_tables::table(self, name)?)));
         }
-        if let Some(table) = system_tables::monitoring_table(&self.catalog, name) {
+        if let Some(table) = system_tables::monitoring_table(self.catalog(), name) {
             return Ok(Some(Relation::Virtual(table)));
         }
-        if !self.catalog.objects.contains_key(name) && !self.access.sees(name) {
+        if !self.catalog().objects.contains_key(name) && !self.access().sees(name) {
             // A user must not learn which tables exist from the kind of error.
-            self.access.require(&access::SELECT, name)?;
+            self.access().require(&access::SELECT, name)?;
         }
-        let mut relation = system_tables::object(&self.catalog, name)?.relation();
+        let mut relation = system_tables::object(self.catalog(), name)?.relation();
         // Whoever can give a table such a name could also change its columns.
         if let Relation::Table(table) = &mut relation
             && self.variables.keeps_generated
@@ -78,7 +78,7 @@ impl sql_query::Session for Session {
     }
 
     fn parent(&mut self, name: &TableName) -> Option<Arc<Table>> {
-        let stored = || self.catalog.table(name).map(|stored| &stored.table);
+        let stored = || self.catalog().table(name).map(|stored| &stored.table);
         let table =
             self.tables.overlay.as_ref().filter(|it| it.name == *name).or_else(stored).cloned();
         self.plans.asked.read_catalog = true;
@@ -91,12 +91,13 @@ impl sql_query::Session for Session {
         }
         // The rows of a table that a replica copies again do not belong to those of the others.
         let copied = &self.replay.copied;
-        let children = self.catalog.children(parent).map(|child| Arc::clone(&child.table));
+        let children = self.catalog().children(parent).map(|child| Arc::clone(&child.table));
         children.filter(|child| copied.contains(&child.name) == copied.contains(parent)).collect()
     }
 
     fn statistics(&mut self, table: &Table) -> Option<Arc<Statistics>> {
-        let stored = self.catalog.entry_of(table)?;
+        let catalog = Arc::clone(self.catalog());
+        let stored = catalog.entry_of(table)?;
         if stored.statistics.is_none() || is_outdated(stored) {
             // This makes the analyzer look at the table.
             self.transactions.changes.add(&stored.table, 0, 0);
@@ -107,7 +108,8 @@ impl sql_query::Session for Session {
 
     fn count_row(&mut self, table: &Arc<Table>, growth: i64) {
         // The copy of a table takes over its statistics.
-        let is_copy = || self.catalog.table(&table.name).is_some_and(|it| it.table.id != table.id);
+        let is_copy =
+            || self.catalog().table(&table.name).is_some_and(|it| it.table.id != table.id);
         if self.tables.overlay.is_none() || !is_copy() {
             self.transactions.changes.add(table, 1, growth);
         }
@@ -122,7 +124,7 @@ impl sql_query::Session for Session {
     }
 
     fn rebuild_of(&self, table: &Table) -> Option<TableId> {
-        let stored = self.catalog.entry_of(table)?;
+        let stored = self.catalog().entry_of(table)?;
         stored.rebuild.as_ref().filter(|it| !it.has_failed).map(|it| it.id)
     }
 
@@ -137,7 +139,7 @@ impl sql_query::Session for Session {
     }
 
     fn sees(&self, table: &TableName) -> bool {
-        self.access.sees(table)
+        self.access().sees(table)
     }
 
     fn virtual_rows<'a>(
@@ -149,7 +151,7 @@ impl sql_query::Session for Session {
             match self.tables.listing.as_ref().filter(|(listed, _)| listed.name == table.name) {
                 Some((_, rows)) => Ok(rows.clone()),
                 None => {
-                    let administration = self.engine.administration;
+                    let administration = self.engine().administration;
                     administration.system_rows(self, table, equal).await
                 }
             }
@@ -157,7 +159,7 @@ impl sql_query::Session for Session {
     }
 
     fn topics(&self) -> Result<Arc<dyn sql_query::topics::Topics>> {
-        Ok(Arc::new(topic_tables::client(self, &self.access)))
+        Ok(Arc::new(topic_tables::client(self, self.access())))
     }
 
     fn system_variable(&mut self, scope: VariableScope, name: &str) -> Result<Value> {
@@ -192,7 +194,7 @@ impl sql_query::Session for Session {
     }
 
     fn stored_function(&mut self, name: &TableName) -> Option<StoredFunction> {
-        let found = self.catalog.programs.function(name);
+        let found = self.catalog().programs.function(name);
         // A program that runs has a recent catalog, and would ask for it in each turn of a loop.
         self.plans.asked.read_catalog |= found.is_none() || !self.programs.is_running();
         found
@@ -203,15 +205,15 @@ impl sql_query::Session for Session {
     }
 
     fn snowflake_id(&mut self) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(self.engine.snowflake_id())
+        Box::pin(self.engine().snowflake_id())
     }
 
     fn check_cancelled(&self) -> Result<()> {
-        self.process.check()
+        self.process().check()
     }
 
     fn count_change(&self, transaction: &Transaction) {
-        self.process.count_changes(transaction, 1);
+        self.process().count_changes(transaction, 1);
     }
 
     fn row_changed(
@@ -233,7 +235,7 @@ impl sql_query::Session for Session {
     ) -> Result<()> {
         binlog::followers::protect(self, || {
             let mut rows = before.into_iter().chain(after);
-            rows.try_for_each(|row| binlog::cascades::check(&self.catalog, table, row))
+            rows.try_for_each(|row| binlog::cascades::check(self.catalog(), table, row))
         })?;
         binlog::for_changefeeds(self, transaction, table, (before, after))?;
         let Some(update) = before.zip(after) else { return Ok(()) };
@@ -252,18 +254,18 @@ pub fn check_privilege(
         return Ok(());
     }
     // There are no views of topics. One whose table has become a topic borrows no permission.
-    if system_tables::has_topic_tables(&session.catalog, &table.database) {
-        return topic_tables::check_privilege(session, &session.access, privilege, table);
+    if system_tables::has_topic_tables(session.catalog(), &table.database) {
+        return topic_tables::check_privilege(session, session.access(), privilege, table);
     }
-    let definer = definer.and_then(|definer| session.access.of_user(definer));
-    let user = definer.as_ref().unwrap_or(&session.access);
+    let definer = definer.and_then(|definer| session.access().of_user(definer));
+    let user = definer.as_ref().unwrap_or(session.access());
     let action = match privilege {
         Privilege::Insert => &access::INSERT,
         Privilege::Update => &access::UPDATE,
         Privilege::Delete => &access::DELETE,
         Privilege::Execute => {
             let owner = session
-                .catalog
+                .catalog()
                 .programs
                 .get(Kind::Function, table)
                 .and_then(|it| it.owner(&access::EXECUTE));

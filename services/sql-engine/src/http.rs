@@ -198,9 +198,9 @@ impl Api {
         self.admit(&caller, &connection)?;
         let client = connection.client;
         let mut session = self.session(caller, client.clone(), place.session.as_deref()).await?;
-        session.memory.move_to(client);
-        origin.line.show_session(&session.memory.account);
-        let process = Arc::clone(&session.process);
+        session.move_to(client);
+        origin.line.show_session(&session.memory().account);
+        let process = Arc::clone(session.process());
         let kill = async {
             let _ = origin.ended.await;
             process.kill(false);
@@ -220,7 +220,7 @@ impl Api {
         sql: Statements,
         keep: bool,
     ) -> Result<Value> {
-        let mut answer_charge = session.memory.account.charge();
+        let mut answer_charge = session.memory().account.charge();
         if let Some(database) = &place.database {
             session.use_database(database).await?;
         }
@@ -231,7 +231,7 @@ impl Api {
         };
         let mut script = Script::new(text, true);
         while error.is_none() {
-            let (variables, account) = (&session.variables, &session.memory.account);
+            let (variables, account) = (&session.variables, &session.memory().account);
             // The statement before it may have been SET NAMES.
             let decode = |text| if is_encoded { variables.decode(text) } else { text.into() };
             let charset = if is_encoded { variables.client_charset() } else { Charset::Utf8mb4 };
@@ -239,7 +239,7 @@ impl Api {
                 break;
             };
             // Some statements, such as SELECT SLEEP(9), succeed although they are killed.
-            if session.process.is_killed() {
+            if session.process().is_killed() {
                 error = Some(error_json(&Error::interrupted()));
                 break;
             }
@@ -249,7 +249,7 @@ impl Api {
                 let cost = COPIES_OF_ROWS * (room - result.room()) + RESULT_BYTES;
                 let json = || results_json(&session, &result, failure.is_none());
                 match answer_charge.grow_async(cost).await {
-                    Ok(()) => results.extend(session.memory.account.compute(cost, json)),
+                    Ok(()) => results.extend(session.memory().account.compute(cost, json)),
                     Err(why) => error = Some(error_json(&not_shown(why))),
                 }
             }
@@ -283,19 +283,19 @@ impl Api {
             return Session::open(Arc::clone(&self.engine), id, Some(caller), user, client).await;
         };
         let is_own = |kept: &IdleSession| {
-            kept.session.access.caller().is_some_and(|it| it.incarnation == caller.incarnation)
+            kept.session.access().caller().is_some_and(|it| it.incarnation == caller.incarnation)
         };
         let mut kept = locked(&self.kept);
         let found = kept.get(name).is_some_and(is_own);
         let session = found.then(|| kept.remove(name)).flatten().map(|kept| kept.session);
         let message = "The session has ended, and its transaction was rolled back; begin a new one";
-        session.filter(|it| !it.process.is_killed()).ok_or_else(|| Error::new(4031, message))
+        session.filter(|it| !it.process().is_killed()).ok_or_else(|| Error::new(4031, message))
     }
 
     /// Returns the name under which the next request finds the session, if there is room for it.
     async fn keep(&self, session: Session) -> Option<String> {
-        let (database, process) = (self.engine.store.database(), Arc::clone(&session.process));
-        let account = session.memory.account.clone();
+        let (database, process) = (self.engine.store.database(), Arc::clone(session.process()));
+        let account = session.memory().account.clone();
         let (name, kept) =
             (format!("{}-{:x}", process.id, database.random()), Arc::clone(&self.kept));
         if locked(&kept).len() >= KEPT_MAX {

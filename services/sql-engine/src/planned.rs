@@ -12,14 +12,14 @@ type Checked = [(Privilege, TableName, Option<String>)];
 
 /// A plan shows what its views do. So EXPLAIN needs SHOW VIEW on them, and SELECT on their tables.
 pub fn check_explain(session: &Session, statement: &Statement, checked: &Checked) -> Result<()> {
-    if !statement.explains() || !session.access.is_strict() {
+    if !statement.explains() || !session.access().is_strict() {
         return Ok(());
     }
     let is_hidden = |(_, name, definer): &(_, TableName, Option<String>)| {
-        let is_view = matches!(session.catalog.objects.get(name), Some(Object::View(_)));
+        let is_view = matches!(session.catalog().objects.get(name), Some(Object::View(_)));
         let may_read = name.database == access::INFORMATION_SCHEMA
-            || session.access.may(&access::SELECT, name);
-        is_view && !session.access.may(&access::SHOW_VIEW, name) || definer.is_some() && !may_read
+            || session.access().may(&access::SELECT, name);
+        is_view && !session.access().may(&access::SHOW_VIEW, name) || definer.is_some() && !may_read
     };
     if checked.iter().any(is_hidden) {
         let message = "EXPLAIN/SHOW can not be issued; lacking privileges for underlying table";
@@ -30,7 +30,7 @@ pub fn check_explain(session: &Session, statement: &Statement, checked: &Checked
 
 /// Writes a line for each kind of change that a statement makes, if such writes are audited.
 pub fn audit_writes(session: &Session, plan: &Plan, checked: &Checked) {
-    if !plan.writes() || !session.engine.context.audits_writes() {
+    if !plan.writes() || !session.engine().context.audits_writes() {
         return;
     }
     for (privilege, action) in [
@@ -39,6 +39,6 @@ pub fn audit_writes(session: &Session, plan: &Plan, checked: &Checked) {
         (Privilege::Delete, access::DELETE),
     ] {
         let names = checked.iter().filter(|it| it.0 == privilege).map(|(_, name, _)| name);
-        session.access.audit_write(&action, names.filter(|it| !session.tables.is_temporary(it)));
+        session.access().audit_write(&action, names.filter(|it| !session.tables.is_temporary(it)));
     }
 }

@@ -176,24 +176,24 @@ pub(crate) async fn open_tables(
         if !read_catalog {
             return Ok(true);
         }
-        session.engine.store.newest().await.map_err(store_error)?.catalog_version
+        session.engine().store.newest().await.map_err(store_error)?.catalog_version
     } else if scope.is_autocommit() && !writes && !scope.calls_functions {
         // A lone query is serializable on a snapshot, and needs no locks.
         if scope.txn.isolation() == Isolation::Serializable {
-            scope.txn = session.store.begin(Isolation::RepeatableRead);
+            scope.txn = session.store().begin(Isolation::RepeatableRead);
         }
         if let Some(age) = session.variables.staleness_max {
-            scope.txn.reuse_snapshot(age, session.catalog.version);
+            scope.txn.reuse_snapshot(age, session.catalog().version);
         }
         if locks::any_is_marked(&scope.txn, &names).await? {
             // The snapshot may show the half-done work of a session that has locked a table.
-            scope.txn = session.store.begin(scope.txn.isolation());
+            scope.txn = session.store().begin(scope.txn.isolation());
             lock_definitions(session, scope, names, false).await?;
         }
         scope.txn.snapshot().await.map_err(store_error)?.catalog_version
     } else {
         let foreign_key_checks = session.variables.settings.foreign_key_checks;
-        session.process.set_transaction(&scope.txn, scope.read_only, foreign_key_checks);
+        session.process().set_transaction(&scope.txn, scope.read_only, foreign_key_checks);
         // No statement changes the definition of a topic or of the offsets, so a writer saves that
         // request. Its own lock tells it the catalog's version.
         let locked = stored().filter(|(table, _)| !writes || table.kind == TableKind::Stored);
@@ -215,7 +215,7 @@ pub(crate) async fn open_tables(
         if !session.programs.is_in_trigger() {
             session.locks.check_write(&table.name)?;
         }
-        if lacks_defaults(&session.catalog, table) {
+        if lacks_defaults(session.catalog(), table) {
             return Box::pin(await_defaults(session, table)).await.map(|()| false);
         }
     }
@@ -240,11 +240,11 @@ fn is_plain_write(plan: &Plan) -> bool {
 
 /// A transaction that has the locks of a statement's tables does not hear of a new catalog.
 async fn has_stale_functions(session: &mut Session) -> Result<bool> {
-    let version = session.catalog.version;
+    let version = session.catalog().version;
     if session.transactions.open().is_some() && !session.programs.is_running() {
         session.refresh().await?;
     }
-    Ok(session.catalog.version != version)
+    Ok(session.catalog().version != version)
 }
 
 fn enter(session: &mut Session, plan: &Plan) -> Result<Scope> {
@@ -292,7 +292,7 @@ async fn plan(
     values: &[Value],
 ) -> Result<CachedPlan> {
     if let Some(cached) = cached
-        && cached.valid_for == Some((session.catalog.version, session.plans.epoch()))
+        && cached.valid_for == Some((session.catalog().version, session.plans.epoch()))
         && cached.plan.accepts(values)
         && sizes(session, &cached.plan).eq(cached.sizes.iter().copied())
     {
@@ -306,7 +306,7 @@ async fn plan(
     }
     loop {
         let ((result, asked), version) =
-            (session.plan(statement, cx, values), session.catalog.version);
+            (session.plan(statement, cx, values), session.catalog().version);
         let Dependencies { privileges, read_catalog, read_variables, topics } = asked;
         if gtids::were_missed(session) {
             Box::pin(gtids::load(session)).await?;
@@ -325,7 +325,7 @@ async fn plan(
             session.refresh().await?;
         }
         let has_other_topics = Box::pin(topic_tables::reload(session, &topics)).await?;
-        if session.catalog.version == version && !has_other_topics {
+        if session.catalog().version == version && !has_other_topics {
             return Err(error);
         }
         cx.take_warnings();
@@ -336,9 +336,9 @@ async fn plan(
 /// its next sample changes the catalog.
 fn sizes<'a>(session: &'a Session, plan: &'a Plan) -> impl Iterator<Item = u32> + 'a {
     let tables = if plan.depends_on_sizes() { plan.tables() } else { &[] };
-    tables.iter().filter_map(|(table, _)| session.catalog.entry_of(table)).map(|stored| {
+    tables.iter().filter_map(|(table, _)| session.catalog().entry_of(table)).map(|stored| {
         let own = session.transactions.changes.growth_of(&stored.table);
-        let rows = session.engine.write_counts.rows(stored, own);
+        let rows = session.engine().write_counts.rows(stored, own);
         (2 * rows / SMALL_ROWS).max(1).ilog2()
     })
 }
@@ -381,15 +381,15 @@ async fn lock_definitions(
         locks.iter().map(Vec::as_slice).chain(writes.then_some(WRITERS_LOCK)).collect();
     if scope.defers_locks {
         let deferred = match scope.is_autocommit() {
-            true => scope.txn.defer_locks(&locks, session.catalog.version),
-            false => scope.txn.defer_names(&locks, session.catalog.version),
+            true => scope.txn.defer_locks(&locks, session.catalog().version),
+            false => scope.txn.defer_names(&locks, session.catalog().version),
         };
         return deferred.map_err(store_error);
     }
     let locked = scope.txn.lock_names(&locks, Mode::Shared, wait);
-    session.process.set_state("Waiting for table metadata lock");
-    session.process.interruptible(locked).await?.map_err(store_error)?;
-    session.process.set_state("executing");
+    session.process().set_state("Waiting for table metadata lock");
+    session.process().interruptible(locked).await?.map_err(store_error)?;
+    session.process().set_state("executing");
     names.into_iter().for_each(|name| session.transactions.note_held(name));
     Ok(())
 }
@@ -402,7 +402,7 @@ pub(crate) async fn check_snapshot(
     tables: &[(Arc<Table>, bool)],
     hidden: &mut Vec<(TableId, IndexId)>,
 ) -> Result<bool> {
-    let (catalog, known) = (&session.catalog, hidden.len());
+    let (catalog, known) = (session.catalog(), hidden.len());
     if scope.txn.snapshot_taken().is_none_or(|taken| taken.catalog_version >= catalog.version)
         || tables.iter().all(|(table, _)| table.temporary)
     {
@@ -429,7 +429,7 @@ async fn execute(
     values: &[Value],
     sink: &mut dyn ResultSink,
 ) -> Result<Outcome> {
-    let process = Arc::clone(&session.process);
+    let process = Arc::clone(session.process());
     let (is_in_program, in_use) =
         (session.programs.is_running(), session.programs.tables_in_use.len());
     if let Some(columns) = plan.columns() {

@@ -21,14 +21,14 @@ use topics::permissions::{GROUP, MANAGE, READ, WRITE};
 
 /// The tables as a user reaches them.
 pub(crate) fn client(session: &Session, user: &Access) -> Client {
-    Client::new(&session.engine.topic_tables, user.context(), user.callers())
+    Client::new(&session.engine().topic_tables, user.context(), user.callers())
 }
 
 /// A table for the planner.
 pub(crate) fn table(session: &mut Session, name: &TableName) -> Result<Arc<Table>> {
     let mut found = Some(offsets_table()).filter(|table| table.name == *name);
     if name.database == TOPICS {
-        found = session.engine.topic_tables.known(&name.name);
+        found = session.engine().topic_tables.known(&name.name);
         session.plans.asked.topics.push((name.name.clone(), found.as_ref().map(|it| it.kind)));
     }
     found.ok_or_else(|| Error::no_such_table(&name.database, &name.name))
@@ -71,7 +71,7 @@ pub(crate) fn check_privilege(
 /// Whether the user sees the offsets of the group that is the only argument.
 pub(crate) fn may_use_group(session: &Session, arguments: &[Value]) -> Value {
     let group = arguments.first().and_then(Value::as_str);
-    group.is_some_and(|group| client(session, &session.access).may(&GROUP, group)).into()
+    group.is_some_and(|group| client(session, session.access()).may(&GROUP, group)).into()
 }
 
 /// Loads the tables that the planner has asked for, and returns whether it would get others now.
@@ -81,7 +81,7 @@ pub(crate) async fn reload(
 ) -> Result<bool> {
     let mut has_changed = false;
     for (topic, kind) in asked {
-        let current = session.engine.topic_tables.load(topic, Duration::ZERO).await?;
+        let current = session.engine().topic_tables.load(topic, Duration::ZERO).await?;
         has_changed |= current.map(|table| table.kind) != *kind;
     }
     Ok(has_changed)
@@ -109,7 +109,7 @@ pub(crate) async fn are_current(
     tables: &[(Arc<Table>, bool)],
 ) -> Result<bool> {
     for (table, _) in tables.iter().filter(|it| matches!(it.0.kind, TableKind::Topic { .. })) {
-        let current = session.engine.topic_tables.load(&table.name.name, SCHEMA_LASTS);
+        let current = session.engine().topic_tables.load(&table.name.name, SCHEMA_LASTS);
         if current.await?.is_none_or(|current| current.kind != table.kind) {
             session.plans.invalidate();
             return Ok(false);
@@ -120,10 +120,10 @@ pub(crate) async fn are_current(
 
 /// A table that the user sees.
 pub async fn object(session: &Session, name: &TableName) -> Result<Object> {
-    let found = objects(session, &session.catalog, &name.database, Some(&name.name)).await?.pop();
+    let found = objects(session, session.catalog(), &name.database, Some(&name.name)).await?.pop();
     if found.is_none() {
         // A user must not learn which topics exist from the kind of error.
-        check_privilege(session, &session.access, Privilege::Select, name)?;
+        check_privilege(session, session.access(), Privilege::Select, name)?;
     }
     found.ok_or_else(|| Error::no_such_table(&name.database, &name.name))
 }
@@ -144,7 +144,7 @@ pub async fn objects(
             Some(offsets_table()).filter(|it| name.is_none_or(|name| it.name.name == name)),
         );
     } else {
-        let (known, user) = (&session.engine.topic_tables, client(session, &session.access));
+        let (known, user) = (&session.engine().topic_tables, client(session, session.access()));
         let (names, age) = match name {
             Some(name) => (vec![name.to_owned()], Duration::ZERO),
             None => (known.names().await?, SCHEMA_LASTS),

@@ -24,14 +24,14 @@ const COLUMNS: &[(&str, &str)] = &[
 
 /// The rows of a table of `mysql`. Whoever may read it sees all accounts.
 pub async fn mysql(session: &Session, table: &Table) -> Vec<Row> {
-    let (directory, mut rows) = (session.engine.users.read(), Vec::new());
-    let creators = Creators::read(&session.catalog, &directory);
+    let (directory, mut rows) = (session.engine().users.read(), Vec::new());
+    let creators = Creators::read(session.catalog(), &directory);
     for account in Vec::from_iter(directory.all()) {
         let (name, host) = (&*account.name, &*account.host);
         let granted = |level| privileges::granted(session, account, level);
         match &*table.name.name {
             "user" => {
-                let has_password = session.engine.users.has_password(account).await;
+                let has_password = session.engine().users.has_password(account).await;
                 let global = granted(Level::Global).into_values().flatten().collect();
                 rows.push(user(table, account, global, has_password));
             }
@@ -67,11 +67,11 @@ pub async fn mysql(session: &Session, table: &Table) -> Vec<Row> {
 
 /// The rows of a table about the session's own roles.
 pub fn roles(session: &Session, table: &str) -> Vec<Row> {
-    let directory = session.engine.users.read();
-    let Some(own) = session.access.caller().and_then(|it| directory.of(it)) else {
+    let directory = session.engine().users.read();
+    let Some(own) = session.access().caller().and_then(|it| directory.of(it)) else {
         return Vec::new();
     };
-    let active = session.access.roles() & &own.roles;
+    let active = session.access().roles() & &own.roles;
     let is_default = |role: &Account| word(own.default_roles.contains(&role.user.name));
     match table {
         "ENABLED_ROLES" => {
@@ -89,7 +89,7 @@ pub fn roles(session: &Session, table: &str) -> Vec<Row> {
 
 /// USER_ATTRIBUTES, which lists the accounts. None has attributes.
 pub fn attributes(session: &Session) -> Vec<Row> {
-    let directory = session.engine.users.read();
+    let directory = session.engine().users.read();
     let shown = privileges::visible(session, &directory);
     shown.into_iter().map(|it| row![&*it.name, &*it.host, NULL]).collect()
 }

@@ -21,7 +21,7 @@ pub async fn next_id(session: &Session, table: &Table) -> Result<Option<u64>> {
     if !table.columns.iter().any(|it| it.auto_increment == Some(AutoIncrement::Sequential)) {
         return Ok(None);
     }
-    let last = session.engine.store.counter(&layout::auto_increment_counter(table.id)).await;
+    let last = session.engine().store.counter(&layout::auto_increment_counter(table.id)).await;
     Ok(Some(last.map_err(store_error)?.saturating_add(1)))
 }
 
@@ -61,7 +61,7 @@ pub fn table_columns(session: &Session, table: &Table, cx: &Context) -> Vec<Row>
     let granted = [access::SELECT, access::INSERT, access::UPDATE, access::REFERENCES];
     let granted = granted.iter().filter(|action| match &*table.name.database {
         INFORMATION_SCHEMA => **action == access::SELECT,
-        _ => table.temporary || session.access.may(action, &table.name),
+        _ => table.temporary || session.access().may(action, &table.name),
     });
     let granted = Vec::from_iter(granted.map(|action| action.name)).join(",");
     let shown = table.columns.iter().filter(|column| !is_hidden(column));
@@ -80,10 +80,10 @@ pub fn view_columns(session: &Session, catalog: &Catalog, stored: &StoredView) -
 pub fn view(session: &Session, catalog: &Catalog, object: &Object) -> Option<Row> {
     let Object::View(stored) = object else { return None };
     let TableName { database, name } = stored.view.name.clone();
-    let is_shown = session.access.sees_definition(&stored.view.name, &stored.definer);
+    let is_shown = session.access().sees_definition(&stored.view.name, &stored.definer);
     let query = if is_shown { &*stored.view.query } else { "" };
     let charset = ("utf8mb4", stored.view.collation.unwrap_or_default().name());
-    let definer = stored.shown_definer(session.access.definer_for(&stored.definer));
+    let definer = stored.shown_definer(session.access().definer_for(&stored.definer));
     let definer = format!("{}@{}", definer.user, definer.host);
     let security = stored.security();
     let check = if stored.view.checks_writes { "CASCADED" } else { "NONE" };

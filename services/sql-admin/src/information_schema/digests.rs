@@ -15,10 +15,10 @@ const ROW_BYTES: usize = 4 << 10;
 
 /// The rows of all nodes that answer, the costliest first.
 pub async fn rows(session: &mut Session) -> Result<Vec<Row>> {
-    let (mut all, missing) = session.engine.digests.read().await;
+    let (mut all, missing) = session.engine().digests.read().await;
     memory::hold(all.len() * ROW_BYTES).await?;
     let warnings = missing.into_iter().map(|node| warning(node, "its statements are missing"));
-    session.work.warnings = warnings.collect();
+    session.warn_at_end(warnings.collect());
     all.sort_by_key(|sums| std::cmp::Reverse(sums.total_nanos));
     Ok(all.into_iter().map(row).collect())
 }
@@ -27,14 +27,14 @@ pub async fn rows(session: &mut Session) -> Result<Vec<Row>> {
 pub fn is_named(session: &Session, name: &Name) -> bool {
     session.resolve(name).is_ok_and(|name| name == own_name())
         && !session.tables.is_temporary(&own_name())
-        && monitoring_table(&session.catalog, &own_name()).is_some()
+        && monitoring_table(session.catalog(), &own_name()).is_some()
 }
 
 /// TRUNCATE, which is not written to the binlog.
 pub async fn truncate(session: &mut Session, cx: &Context) -> Result<()> {
-    session.access.require(&access::DROP, &own_name())?;
+    session.access().require(&access::DROP, &own_name())?;
     session.transactions.commit().await?;
-    for node in session.engine.digests.clear().await {
+    for node in session.engine().digests.clear().await {
         cx.record(Level::Warning, warning(node, "it may have kept its statements"));
     }
     Ok(())

@@ -30,7 +30,7 @@ pub struct Wait {
 
 impl<'a> LockTable<'a> {
     pub async fn load(session: &Session, catalog: &'a Catalog) -> Result<LockTable<'a>> {
-        let mut holders = session.engine.store.locks().await.map_err(store_error)?.holders;
+        let mut holders = session.engine().store.locks().await.map_err(store_error)?.holders;
         let mut tables = BTreeMap::new();
         for stored in catalog.tables() {
             let ids = stored.rebuild.iter().map(|rebuild| rebuild.id).chain([stored.table.id]);

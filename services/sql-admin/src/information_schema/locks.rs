@@ -30,7 +30,7 @@ const QUERY_MAX: usize = 1_024;
 
 /// `information_schema.INNODB_TRX`: the holders that use a table, or lock keys.
 pub async fn transactions(session: &Session, catalog: &Catalog) -> Result<Vec<Row>> {
-    session.access.require_on_server(&access::PROCESS)?;
+    session.access().require_on_server(&access::PROCESS)?;
     let (locks, sessions) =
         (LockTable::load(session, catalog).await?, Sessions::load(session).await);
     let mut rows = Vec::new();
@@ -142,10 +142,10 @@ pub async fn metadata_locks(session: &Session, catalog: &Catalog) -> Result<Vec<
 
 /// `sys.innodb_lock_waits`. In MySQL it is a view, whose user must be allowed to read its tables.
 pub async fn innodb_lock_waits(session: &Session, catalog: &Catalog) -> Result<Vec<Row>> {
-    session.access.require_on_server(&access::PROCESS)?;
+    session.access().require_on_server(&access::PROCESS)?;
     for name in ["data_lock_waits", "data_locks"] {
         let table = TableName { database: PERFORMANCE_SCHEMA.into(), name: name.into() };
-        session.access.require(&access::SELECT, &table)?;
+        session.access().require(&access::SELECT, &table)?;
     }
     let (locks, sessions) =
         (LockTable::load(session, catalog).await?, Sessions::load(session).await);
@@ -185,7 +185,7 @@ struct Sessions {
 
 impl Sessions {
     async fn load(session: &Session) -> Sessions {
-        let all = session.engine.processes.list(None).await;
+        let all = session.engine().processes.list(None).await;
         let by_id = all.into_iter().map(|row| (row.id.into(), row)).collect();
         Sessions { by_id, cx: session.new_context() }
     }
@@ -221,7 +221,7 @@ async fn describe_keys(
             wanted.push((key.clone(), table, index.id));
         }
     }
-    let (txn, cx) = (session.store.begin(Isolation::ReadCommitted), session.new_context());
+    let (txn, cx) = (session.store().begin(Isolation::ReadCommitted), session.new_context());
     let mut described = BTreeMap::new();
     for chunk in wanted.chunks(KEYS_PER_READ) {
         let keys = Vec::from_iter(chunk.iter().map(|(key, ..)| key.clone()));

@@ -26,7 +26,7 @@ use sql_types::{Collation, Result, Value};
 
 /// The rows of a table. `equal` names columns that the query compares with constants.
 pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) -> Result<Vec<Row>> {
-    let catalog = session.engine.newest_catalog().await?;
+    let catalog = session.engine().newest_catalog().await?;
     let wanted = |names: &[&str]| {
         let is_named = |position: usize| names.contains(&&*table.columns[position].name);
         equal.iter().find(|(position, _)| is_named(*position)).and_then(|(_, value)| value.as_str())
@@ -46,7 +46,7 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         "TABLES" | "PARTITIONS" => definitions::tables(session, objects().collect()).await?,
         "COLUMNS" => {
             let shown = objects().filter(|it| {
-                session.access.sees_columns(it.name())
+                session.access().sees_columns(it.name())
                     || has_topic_tables(&catalog, &it.name().database)
             });
             shown.flat_map(|it| definitions::columns(session, &catalog, it)).collect()
@@ -116,8 +116,9 @@ pub fn visible<'a>(
     };
     let databases = catalog.databases.keys().filter(move |found| fits(database, found));
     let objects = databases.flat_map(|database| catalog.objects_in(database));
-    objects
-        .filter(move |object| fits(name, &object.name().name) && session.access.sees(object.name()))
+    objects.filter(move |object| {
+        fits(name, &object.name().name) && session.access().sees(object.name())
+    })
 }
 
 pub fn schemata(session: &Session, catalog: &Catalog) -> Vec<Row> {

@@ -55,7 +55,8 @@ pub fn is_global(privilege: &str) -> bool {
 
 /// The rows of USER_PRIVILEGES, SCHEMA_PRIVILEGES or TABLE_PRIVILEGES.
 pub fn rows(session: &Session, level: Level) -> Vec<Row> {
-    let (access, directory, mut rows) = (&session.access, session.engine.users.read(), Vec::new());
+    let (access, directory, mut rows) =
+        (session.access(), session.engine().users.read(), Vec::new());
     for account in visible(session, &directory) {
         let is_own = account.user.name == access.account_name();
         let name = if is_own { access.login_name() } else { &account.name };
@@ -74,9 +75,9 @@ pub fn rows(session: &Session, level: Level) -> Vec<Row> {
 
 /// The accounts that `information_schema` shows to a session.
 pub fn visible<'a>(session: &Session, directory: &'a Directory) -> Vec<&'a Account> {
-    match session.access.sees_all_grants() {
+    match session.access().sees_all_grants() {
         true => directory.all().collect(),
-        false => Vec::from_iter(session.access.caller().and_then(|caller| directory.of(caller))),
+        false => Vec::from_iter(session.access().caller().and_then(|caller| directory.of(caller))),
     }
 }
 
@@ -87,7 +88,7 @@ pub fn granted(
     level: Level,
 ) -> BTreeMap<Vec<String>, Vec<&'static str>> {
     let mut access =
-        session.access.of_user(&account.user.name).unwrap_or_else(|| session.access.clone());
+        session.access().of_user(&account.user.name).unwrap_or_else(|| session.access().clone());
     access.set_roles(BTreeSet::new());
     let names =
         |(on, given): (_, BTreeSet<usize>)| (on, given.iter().map(|at| LISTED[*at].0).collect());

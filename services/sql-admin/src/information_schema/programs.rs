@@ -40,7 +40,7 @@ pub fn shows_body(access: &Access, program: &StoredProgram) -> bool {
 pub fn routines(session: &Session, catalog: &Catalog) -> Vec<Row> {
     let describe = |(it, routine): (&StoredProgram, &Routine)| {
         let name = &*it.name.name;
-        let body = shows_body(&session.access, it).then_some(&*it.body);
+        let body = shows_body(session.access(), it).then_some(&*it.body);
         let security = if routine.runs_as_invoker { "INVOKER" } else { "DEFINER" };
         let is_deterministic = if routine.is_deterministic { "YES" } else { "NO" };
         let [created, altered] =
@@ -79,7 +79,7 @@ pub fn parameters(session: &Session, catalog: &Catalog) -> Vec<Row> {
 
 pub fn triggers(session: &Session, catalog: &Catalog) -> Vec<Row> {
     let (mut rows, mut previous, mut order) = (Vec::new(), None, 0_u64);
-    for it in catalog.programs.triggers().filter(|it| is_visible(&session.access, it)) {
+    for it in catalog.programs.triggers().filter(|it| is_visible(session.access(), it)) {
         let Some(trigger) = it.trigger() else { continue };
         let group = Some((it.table(), trigger.event, trigger.timing));
         order =
@@ -97,10 +97,10 @@ pub fn triggers(session: &Session, catalog: &Catalog) -> Vec<Row> {
 }
 
 pub async fn events(session: &Session, catalog: &Catalog) -> Result<Vec<Row>> {
-    let visible = catalog.programs.iter().filter(|it| is_visible(&session.access, it));
+    let visible = catalog.programs.iter().filter(|it| is_visible(session.access(), it));
     let events = Vec::from_iter(visible.filter_map(|it| Some((&**it, it.event()?))));
     let keys = Vec::from_iter(events.iter().map(|(_, event)| stored::last_run_key(event.id)));
-    let txn = session.store.begin(Isolation::ReadCommitted);
+    let txn = session.store().begin(Isolation::ReadCommitted);
     let runs = txn.get_many(&keys, View::Snapshot).await.map_err(store_error)?;
     let describe = |((it, event), run): ((&StoredProgram, &Event), Option<bytes::Bytes>)| {
         let run = run.map(|run| stored::decode::<LastRun>(&run)).transpose()?;
@@ -155,7 +155,7 @@ fn visible_routines<'a>(
     catalog: &'a Catalog,
 ) -> impl Iterator<Item = (&'a StoredProgram, &'a Routine)> {
     let routines = catalog.programs.iter().filter_map(|it| Some((&**it, it.routine()?)));
-    routines.filter(|(it, _)| is_visible(&session.access, it))
+    routines.filter(|(it, _)| is_visible(session.access(), it))
 }
 
 /// The cells from DATA_TYPE to DTD_IDENTIFIER.

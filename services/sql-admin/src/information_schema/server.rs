@@ -10,10 +10,11 @@ const NULL: Value = Value::Null;
 
 /// The sessions of the whole cluster. Without the permission `process`, only the user's own.
 pub async fn processes(session: &Session) -> Vec<Row> {
-    let owner = session.access.caller().filter(|_| !session.access.may_on_server(&access::PROCESS));
-    let mut rows = session.engine.processes.list(owner.map(|caller| &caller.user[..])).await;
-    if session.access.is_deleted() {
-        rows.retain(|row| row.id == session.process.id);
+    let owner =
+        session.access().caller().filter(|_| !session.access().may_on_server(&access::PROCESS));
+    let mut rows = session.engine().processes.list(owner.map(|caller| &caller.user[..])).await;
+    if session.access().is_deleted() {
+        rows.retain(|row| row.id == session.process().id);
     }
     let row = |it: sql_engine::process::ProcessRow| {
         let command = match it.text.as_deref() {

@@ -29,7 +29,7 @@ pub fn cardinality(known: &Statistics, index: &Index, parts: usize) -> i64 {
 /// The rows of COLUMN_STATISTICS. They hold values of the table, so they need SELECT.
 pub fn histograms(session: &Session, stored: &StoredTable) -> Vec<Row> {
     let name = &stored.table.name;
-    let shown = stored.current_histograms().filter(|_| session.access.may(&access::SELECT, name));
+    let shown = stored.current_histograms().filter(|_| session.access().may(&access::SELECT, name));
     let rows = shown.map(|(position, histogram)| {
         let json = Json::parse(&histogram.json).map_or(Value::Null, Value::from);
         row![&*name.database, &*name.name, &*stored.table.columns[position].name, json]

@@ -13,8 +13,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// The counters with their values, by name.
 pub fn counters(session: &Session, global: bool) -> Vec<Row> {
-    let (statistics, processes) = (&session.engine.statistics, &session.engine.processes);
-    let commands = if global { &statistics.commands } else { &session.commands };
+    let (statistics, processes) = (&session.engine().statistics, &session.engine().processes);
+    let commands = if global { &statistics.commands } else { session.commands() };
     let [inserted, updated, deleted] =
         statistics.rows_changed.each_ref().map(|it| it.load(Relaxed));
     let uptime = statistics.started.elapsed().as_secs();

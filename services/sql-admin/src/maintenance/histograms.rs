@@ -44,8 +44,8 @@ pub async fn run(
     session.transactions.commit().await?;
     let names = names.iter().map(|name| session.resolve(name)).collect::<Result<Vec<_>>>()?;
     for name in &names {
-        session.access.require(&access::SELECT, name)?;
-        session.access.require(&access::INSERT, name)?;
+        session.access().require(&access::SELECT, name)?;
+        session.access().require(&access::INSERT, name)?;
     }
     session.refresh().await?;
     let (table, lines) = match &names[..] {

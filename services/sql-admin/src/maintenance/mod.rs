@@ -57,11 +57,11 @@ pub async fn run(
     };
     for name in names {
         let name = session.resolve(name)?;
-        session.access.require(&access::SELECT, &name)?;
+        session.access().require(&access::SELECT, &name)?;
         if *maintenance == Maintenance::Analyze {
-            session.access.require(&access::INSERT, &name)?;
+            session.access().require(&access::INSERT, &name)?;
         } else if !matches!(maintenance, Maintenance::Check { .. }) {
-            session.access.require_if_strict(&access::INSERT, &name)?;
+            session.access().require_if_strict(&access::INSERT, &name)?;
         }
         let lines = match examine(session, cx, &name, maintenance).await {
             Ok(Findings { faults, warnings }) => {
@@ -86,7 +86,7 @@ pub async fn run(
         }
     }
     if *maintenance == Maintenance::Optimize {
-        sql_engine::purge::request(&session.engine.context).await;
+        sql_engine::purge::request(&session.engine().context).await;
     }
     listing.send(session, sink).await
 }
@@ -106,14 +106,14 @@ pub async fn sample(
     let table = &old.table;
     // Nodes tell samples apart by their times, which must therefore rise.
     let micros = cx.now_micros.max(old.statistics.as_ref().map_or(0, |it| it.sampled_micros + 1));
-    session.engine.write_counts.begin_sample(&old, micros);
+    session.engine().write_counts.begin_sample(&old, micros);
     let wanted = if wanted.is_empty() { histograms::automatic(&old) } else { wanted.to_vec() };
     let place = |it: Wanted| Some((table.columns.iter().position(|own| own.id == it.column)?, it));
     let wanted = wanted.into_iter().filter_map(place);
     let (shown, wanted): (Vec<usize>, Vec<Wanted>) =
         wanted.filter(|(at, _)| histograms::has_order(&table.columns[*at].ty)).unzip();
     let (writer, process) =
-        (TableWriter::new(Arc::clone(table), session, cx)?, Arc::clone(&session.process));
+        (TableWriter::new(Arc::clone(table), session, cx)?, Arc::clone(session.process()));
     let environment = Environment { session, transaction: &txn, context: cx };
     let analysis = process.interruptible(writer.analyze(environment, effort, &shown)).await??;
     let mut made = Vec::new();
@@ -160,7 +160,7 @@ async fn examine(
     let table = Arc::clone(&session.base_table(name)?.table);
     let Maintenance::Check { is_extended } = *maintenance else { return Ok(Findings::default()) };
     let writer = TableWriter::new(Arc::clone(&table), session, cx)?;
-    let process = Arc::clone(&session.process);
+    let process = Arc::clone(session.process());
     let environment = Environment { session, transaction: &txn, context: cx };
     let faults = process.interruptible(writer.verify(environment)).await??;
     let warnings =
@@ -171,7 +171,7 @@ async fn examine(
 /// Takes a snapshot that agrees with the session's catalog.
 async fn begin(session: &mut Session) -> Result<Transaction> {
     loop {
-        let txn = session.store.begin(Isolation::RepeatableRead);
+        let txn = session.store().begin(Isolation::RepeatableRead);
         if !session.catch_up(txn.snapshot().await.map_err(store_error)?.catalog_version).await? {
             return Ok(txn);
         }

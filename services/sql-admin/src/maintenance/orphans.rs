@@ -22,14 +22,14 @@ pub async fn warnings(
     txn: &Transaction,
     table: &Arc<Table>,
 ) -> Result<Vec<String>> {
-    let may_read = |key: &&ForeignKey| session.access.may(&access::SELECT, &key.parent);
+    let may_read = |key: &&ForeignKey| session.access().may(&access::SELECT, &key.parent);
     let (keys, denied): (Vec<_>, Vec<_>) = table.foreign_keys.iter().partition(may_read);
-    let process = Arc::clone(&session.process);
+    let process = Arc::clone(session.process());
     let environment = Environment { session, transaction: txn, context: cx };
     let found = process.interruptible(find_orphans(environment, table, &keys)).await??;
     let mut warnings = Vec::new();
     for (key, orphans) in keys.into_iter().zip(found).filter(|(_, it)| it.count > 0) {
-        let has_parent_table = session.catalog.table(&key.parent).is_some();
+        let has_parent_table = session.catalog().table(&key.parent).is_some();
         warnings.push(describe(table, key, &orphans, has_parent_table, cx));
     }
     warnings.extend(denied.into_iter().map(|key| {

@@ -28,13 +28,13 @@ impl ReadTables for TableReader {
 }
 
 pub(crate) async fn change(session: &mut Session, change: &ChangefeedCommand) -> Result<()> {
-    let feeds = Arc::clone(&session.engine.replication.changefeeds);
+    let feeds = Arc::clone(&session.engine().replication.changefeeds);
     match change {
         ChangefeedCommand::Create { topic, tables, start } => {
-            session.access.require_on_server(&access::REPLICATE)?;
-            let rules = permissions::context(session.access.context());
+            session.access().require_on_server(&access::REPLICATE)?;
+            let rules = permissions::context(session.access().context());
             for action in [MANAGE, WRITE] {
-                if rules.authorize_all(&session.access.callers(), &action, topic).is_err() {
+                if rules.authorize_all(&session.access().callers(), &action, topic).is_err() {
                     let rule = format!("topics:{}:{topic}", action.name);
                     let message = format!("Access denied; you need the permission {rule}");
                     return Err(Error::new(1227, message));
@@ -43,7 +43,7 @@ pub(crate) async fn change(session: &mut Session, change: &ChangefeedCommand) ->
             // Two snapshots must not be mixed in one topic.
             let (name, wait) =
                 (format!("changefeed\0{topic}"), Wait::For(session.variables.metadata_lock_wait()));
-            let locked = session.store.lock_name(name.as_bytes(), Mode::Exclusive, wait).await;
+            let locked = session.store().lock_name(name.as_bytes(), Mode::Exclusive, wait).await;
             let _creator = locked.map_err(store_error)?;
             match start {
                 Some(start) => feeds.create(topic, tables.clone(), *start).await,
@@ -66,14 +66,14 @@ pub(crate) async fn change(session: &mut Session, change: &ChangefeedCommand) ->
 async fn read(session: &mut Session, snapshot: &mut Snapshot<'_>) -> Result<()> {
     // The definitions must be those of the snapshot.
     let (transaction, at) = loop {
-        let txn = session.store.begin(Isolation::RepeatableRead);
+        let txn = session.store().begin(Isolation::RepeatableRead);
         let at = txn.snapshot().await.map_err(store_error)?;
         session.catch_up(at.catalog_version).await?;
-        if session.catalog.version == at.catalog_version {
+        if session.catalog().version == at.catalog_version {
             break (txn, at);
         }
     };
-    let (catalog, context) = (Arc::clone(&session.catalog), &mut Context::new(0, 0));
+    let (catalog, context) = (Arc::clone(session.catalog()), &mut Context::new(0, 0));
     snapshot.read_at(at);
     for table in Vec::from_iter(
         catalog.tables().map(|it| &it.table).filter(|it| snapshot.includes(&it.name)),
@@ -82,7 +82,7 @@ async fn read(session: &mut Session, snapshot: &mut Snapshot<'_>) -> Result<()> 
         let (mut after, mut size) = (None::<Bytes>, BATCH_ROWS_FIRST);
         loop {
             session
-                .process
+                .process()
                 .set_state(format!("publishing a snapshot: {} rows done", snapshot.count()));
             let environment = Environment { session, transaction: &transaction, context };
             let rows = reader.read_rows(environment, after.as_deref(), size, false).await?;
@@ -95,8 +95,8 @@ async fn read(session: &mut Session, snapshot: &mut Snapshot<'_>) -> Result<()> 
 }
 
 pub(crate) async fn listing(session: &Session) -> Result<Listing> {
-    let feeds = session.engine.replication.changefeeds.list().await?;
-    let end = session.engine.store.newest().await.map_err(store_error)?.feed_sequence + 1;
+    let feeds = session.engine().replication.changefeeds.list().await?;
+    let end = session.engine().store.newest().await.map_err(store_error)?.feed_sequence + 1;
     let row = |feed: Changefeed| {
         let name = |(database, table): &(String, Option<String>)| {
             format!("{}.{}", quote_name(database), table.as_deref().map_or("*".into(), quote_name))

@@ -40,18 +40,18 @@ pub(crate) async fn run(
     | Command::ShowFiles
     | Command::ShowChangefeeds = command
     {
-        if !session.access.may_on_server(&access::ADMIN)
-            && !session.access.may_on_server(&access::REPLICATE)
+        if !session.access().may_on_server(&access::ADMIN)
+            && !session.access().may_on_server(&access::REPLICATE)
         {
-            session.access.require_on_server(&access::MONITOR)?;
+            session.access().require_on_server(&access::MONITOR)?;
         }
     } else if let Command::ShowEvents { .. } = command {
-        session.access.require_on_server(&access::REPLICATE)?;
+        session.access().require_on_server(&access::REPLICATE)?;
     } else {
-        session.access.require_on_server(&access::ADMIN)?;
+        session.access().require_on_server(&access::ADMIN)?;
         session.transactions.commit().await?;
     }
-    let process = Arc::clone(&session.process);
+    let process = Arc::clone(session.process());
     match process.interruptible(execute(session, cx, command)).await?? {
         Some(listing) => listing.send(session, sink).await,
         None => Ok(Done::Ok(Outcome::default())),
@@ -63,7 +63,7 @@ async fn execute(
     cx: &Context,
     command: &Command,
 ) -> Result<Option<Listing>> {
-    let engine = Arc::clone(&session.engine);
+    let engine = Arc::clone(session.engine());
     let (replica, store) = (&engine.replication.replica, &engine.store);
     let _exclusion = match command {
         Command::ChangeSource(_) | Command::ChangeFilter(_) => {
@@ -76,7 +76,7 @@ async fn execute(
     };
     match command {
         Command::ChangeSource(options) => {
-            change_source(replica, options, session.access.authors(), cx).await?;
+            change_source(replica, options, session.access().authors(), cx).await?;
         }
         Command::ChangeFilter(rules) => change_filter(replica, rules).await?,
         Command::Start(roles) => {
@@ -169,7 +169,7 @@ async fn execute(
 
 /// Drops the unfinished copies of tables, and warns that the old ones are not the source's.
 async fn give_up_copies(session: &mut Session, cx: &Context) -> Result<()> {
-    let replica = Arc::clone(&session.engine.replication.replica);
+    let replica = Arc::clone(&session.engine().replication.replica);
     let names = replica.copies.forget().await?;
     for TableName { database, name } in &names {
         let message = format!("{database}.{name} lacks changes of the source, and was not copied");
@@ -178,9 +178,9 @@ async fn give_up_copies(session: &mut Session, cx: &Context) -> Result<()> {
     }
     let prefix = replica.copies.prefix().await?;
     session.refresh().await?;
-    let databases = session.catalog.databases.keys().filter(|it| it.starts_with(&prefix));
+    let databases = session.catalog().databases.keys().filter(|it| it.starts_with(&prefix));
     for name in Vec::from_iter(databases.cloned()) {
-        let mut own = Session::for_replication(Arc::clone(&session.engine)).await?;
+        let mut own = Session::for_replication(Arc::clone(session.engine())).await?;
         own.variables.settings.foreign_key_checks = false;
         let text = format!("DROP DATABASE IF EXISTS {}", quote_name(&name));
         let (cx, removal) =
@@ -198,7 +198,7 @@ async fn events(
     let mut listing =
         Listing::new("Log_name,Pos:uint,Event_type,Server_id:uint,End_log_pos:uint,Info:text");
     let (mut seen, end, mut charge) =
-        (0, skipped.saturating_add(count), session.memory.account.charge());
+        (0, skipped.saturating_add(count), session.memory().account.charge());
     while seen < end
         && let Some(events) = file.read().await?
     {
@@ -224,9 +224,9 @@ async fn events(
 
 /// The replicas that are connected to any node.
 async fn replicas(session: &Session, old_names: bool) -> Result<Listing> {
-    let own = u64::from(session.engine.identity().await?.server_id);
+    let own = u64::from(session.engine().identity().await?.server_id);
     let replicas =
-        session.engine.processes.list(None).await.into_iter().filter_map(|it| it.replica);
+        session.engine().processes.list(None).await.into_iter().filter_map(|it| it.replica);
     let rows =
         replicas.map(|it| row![u64::from(it.server_id), it.host, u64::from(it.port), own, it.uuid]);
     let headings = match old_names {

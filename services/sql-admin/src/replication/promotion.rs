@@ -25,7 +25,7 @@ pub async fn promote(
     kind: Promotion,
     uncertain: &[String],
 ) -> Result<Listing> {
-    let engine = Arc::clone(&session.engine);
+    let engine = Arc::clone(session.engine());
     let replica = &engine.replication.replica;
     replica.copies.check_not_copying().await?;
     let forwards = engine.newest_catalog().await?.globals.contains_key(SWITCH);

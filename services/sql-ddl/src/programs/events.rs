@@ -22,7 +22,7 @@ pub async fn create(
     name: TableName,
     clauses: &EventClauses,
 ) -> Result<()> {
-    op.session.access.require_database(&access::EVENT, &name.database)?;
+    op.session.access().require_database(&access::EVENT, &name.database)?;
     let (Some(schedule), Some(body)) = (&clauses.schedule, &clauses.body) else {
         return Err(Error::internal("a new event lacks its schedule or its body"));
     };
@@ -61,7 +61,7 @@ pub async fn alter(
 ) -> Result<()> {
     let new_name = clauses.new_name.as_ref().map(|it| op.session.resolve(it)).transpose()?;
     for name in [name].into_iter().chain(&new_name) {
-        op.session.access.require_database(&access::EVENT, &name.database)?;
+        op.session.access().require_database(&access::EVENT, &name.database)?;
     }
     let schedule = match &clauses.schedule {
         Some(schedule) => Some(evaluate(op, schedule).await?),
@@ -113,7 +113,7 @@ pub async fn alter(
 }
 
 pub async fn drop(op: &mut Operation<'_>, name: &TableName, if_exists: bool) -> Result<()> {
-    op.session.access.require_database(&access::EVENT, &name.database)?;
+    op.session.access().require_database(&access::EVENT, &name.database)?;
     let mut edit = op.edit().await?;
     match edit.catalog().programs.get(Kind::Event, name).cloned() {
         Some(found) => super::remove(&mut edit, &found)?,
@@ -153,7 +153,7 @@ fn apply(op: &Operation, program: &mut StoredProgram, clauses: &EventClauses) ->
     event.status = clauses.status.unwrap_or(event.status);
     // The node's own sessions apply a source's binlog, or import from it.
     if op.session.replay.copies_rows {
-        if event.status == Status::Enabled && !op.session.engine.events.are_frozen {
+        if event.status == Status::Enabled && !op.session.engine().events.are_frozen {
             event.status = Status::ReplicaSideDisabled;
         }
         return true;
@@ -178,15 +178,15 @@ async fn store(
     let definer = program.definer.clone();
     let schedule =
         program.event().filter(|_| clauses.schedule.is_some()).map(schema::programs::schedule_text);
-    op.session.engine.events.mark().await?;
+    op.session.engine().events.mark().await?;
     edit.put(Record::Program(program))?;
     super::publish_with(op, edit, &definer, schedule).await?;
-    op.session.engine.events.task.announce().await;
+    op.session.engine().events.task.announce().await;
     Ok(())
 }
 
 async fn originator(op: &Operation<'_>) -> Result<u32> {
-    Ok(op.session.engine.identity().await?.server_id)
+    Ok(op.session.engine().identity().await?.server_id)
 }
 
 async fn evaluate(op: &mut Operation<'_>, spec: &ScheduleSpec) -> Result<Schedule> {

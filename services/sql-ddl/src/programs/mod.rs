@@ -92,7 +92,7 @@ fn database_collation(op: &Operation, edit: &Edit, name: &TableName) -> Result<C
 
 /// Only an administrator may name another user.
 fn definer(op: &Operation, change: &ProgramChange) -> Result<Definer> {
-    let (access, named) = (&op.session.access, change.header.definer.as_ref());
+    let (access, named) = (op.session.access(), change.header.definer.as_ref());
     let Some(user) = named.and_then(|it| it.name.clone()) else {
         return Ok(access.as_definer());
     };

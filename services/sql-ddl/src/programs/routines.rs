@@ -20,7 +20,7 @@ pub async fn create(
     spec: &RoutineSpec,
 ) -> Result<()> {
     let kind = change.header.kind;
-    op.session.access.require_database(&access::CREATE_ROUTINE, &name.database)?;
+    op.session.access().require_database(&access::CREATE_ROUTINE, &name.database)?;
     let returns = spec.code.instructions.iter().any(|it| matches!(it.op, Op::Return(_)));
     if kind == Kind::Function && !returns {
         let TableName { database, name } = &name;
@@ -66,13 +66,13 @@ pub async fn create(
 /// MySQL gives a routine's creator its privileges. A restore and a replica do not know who that
 /// was, so they take the definer for it.
 fn is_for_another(session: &Session, definer: &Definer) -> bool {
-    !session.repeats_definitions() && !session.access.is_definer(definer)
+    !session.repeats_definitions() && !session.access().is_definer(definer)
 }
 
 /// MySQL adds nothing for a creator who has both privileges, so revoking those leaves it none.
 fn has_privileges(session: &Session, program: &StoredProgram) -> bool {
     let routine = (program.kind().name(), &program.name);
-    session.access.of_definer(&program.definer).is_some_and(|definer| {
+    session.access().of_definer(&program.definer).is_some_and(|definer| {
         let needed = [access::EXECUTE, access::ALTER_ROUTINE];
         needed.iter().all(|action| definer.may_on_routine(action, routine, None))
     })
@@ -91,11 +91,11 @@ pub async fn alter(
     // Whoever may call it would get the definer's privileges.
     let takes_definer = given.runs_as_invoker == Some(false)
         && found.routine().is_some_and(|it| it.runs_as_invoker);
-    if takes_definer && !op.session.access.is_definer(&program.definer) {
-        op.session.access.require_on_server(&access::ANY_DEFINER)?;
+    if takes_definer && !op.session.access().is_definer(&program.definer) {
+        op.session.access().require_on_server(&access::ANY_DEFINER)?;
     }
     if takes_definer {
-        program.authors.extend(op.session.access.authors());
+        program.authors.extend(op.session.access().authors());
     }
     characterize(op, &mut program, given)?;
     edit.put(Record::Program(program))?;
@@ -125,7 +125,7 @@ fn find(
 ) -> Result<Option<Arc<StoredProgram>>> {
     let found = edit.catalog().programs.get(kind, name);
     let (access, definer) =
-        (&op.session.access, found.and_then(|it| it.owner(&access::ALTER_ROUTINE)));
+        (op.session.access(), found.and_then(|it| it.owner(&access::ALTER_ROUTINE)));
     // A script drops what it is about to create, which its author may then drop anyway.
     if found.is_some()
         || !access.allows(&access::CREATE_ROUTINE, &access::database_resource(&name.database))
@@ -149,10 +149,10 @@ fn characterize(
     routine.runs_as_invoker = given.runs_as_invoker.unwrap_or(routine.runs_as_invoker);
     routine.data_access = given.data_access.unwrap_or(&routine.data_access).to_owned();
     let may_write = matches!(&*routine.data_access, "CONTAINS SQL" | "MODIFIES SQL DATA");
-    let is_trusted = op.session.catalog.globals.contains_key("log_bin_trust_function_creators")
+    let is_trusted = op.session.catalog().globals.contains_key("log_bin_trust_function_creators")
         || !op.session.variables.logs_changes
         || op.session.variables.is_restoring
-        || op.session.access.caller().is_none();
+        || op.session.access().caller().is_none();
     // A MySQL replica would stop at such a function.
     if routine.returns.is_some() && may_write && !routine.is_deterministic && !is_trusted {
         let message = "This function has none of DETERMINISTIC, NO SQL, or READS SQL DATA in its \

@@ -27,7 +27,7 @@ pub async fn create(
         let message = format!("Trigger's '{}' is view or temporary table", table.name);
         return Err(Error::new(1361, message));
     }
-    op.session.access.require(&access::TRIGGER, &table)?;
+    op.session.access().require(&access::TRIGGER, &table)?;
     op.session.locks.check_write(&table)?;
     op.lock(|catalog| [table.clone()].into_iter().chain(table_of(catalog, &name)).collect())
         .await?;
@@ -48,8 +48,8 @@ pub async fn create(
 }
 
 pub async fn drop(op: &mut Operation<'_>, name: &TableName, if_exists: bool) -> Result<()> {
-    if let Some(table) = table_of(&op.session.catalog, name) {
-        op.session.access.require(&access::TRIGGER, &table)?;
+    if let Some(table) = table_of(op.session.catalog(), name) {
+        op.session.access().require(&access::TRIGGER, &table)?;
         op.session.locks.check_write(&table)?;
     }
     op.lock(|catalog| table_of(catalog, name).into_iter().collect()).await?;
@@ -58,12 +58,12 @@ pub async fn drop(op: &mut Operation<'_>, name: &TableName, if_exists: bool) -> 
         return op.tolerate(if_exists, programs::missing(Kind::Trigger, name));
     };
     let table = found.table();
-    if table != table_of(&op.session.catalog, name) {
+    if table != table_of(op.session.catalog(), name) {
         // It was created meanwhile, so its table is not locked. The statement runs again.
         op.session.refresh().await?;
         return Err(Error::deadlock());
     }
-    table.iter().try_for_each(|table| op.session.access.require(&access::TRIGGER, table))?;
+    table.iter().try_for_each(|table| op.session.access().require(&access::TRIGGER, table))?;
     super::remove(&mut edit, &found)?;
     op.publish(edit).await
 }

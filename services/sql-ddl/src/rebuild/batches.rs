@@ -138,7 +138,7 @@ impl<'a> Worker<'a> {
     }
 
     async fn last_logged(&self, op: &mut Operation<'_>) -> Result<Option<Bytes>> {
-        let txn = op.session.store.begin(Isolation::ReadCommitted);
+        let txn = op.session.store().begin(Isolation::ReadCommitted);
         let mut scan = txn.scan(self.log(), Direction::Backward, View::Newest).expecting(1);
         Ok(scan.next().await.map_err(store_error)?.map(|(key, _)| key))
     }
@@ -164,8 +164,8 @@ impl<'a> Worker<'a> {
         op: &mut Operation<'_>,
         source: Source,
     ) -> Result<Option<(Bytes, u64)>> {
-        op.session.process.check()?;
-        let txn = op.session.store.begin(Isolation::ReadCommitted);
+        op.session.process().check()?;
+        let txn = op.session.store().begin(Isolation::ReadCommitted);
         let result = Box::pin(self.run_batch(op, &txn, source)).await;
         txn.rollback().await;
         result
@@ -187,7 +187,7 @@ impl<'a> Worker<'a> {
             Source::Table if progress.has_read_table => return Ok(None),
             Source::Table => {
                 op.session
-                    .process
+                    .process()
                     .set_state(format!("altering table: {} rows done", progress.rows));
                 let after = progress.after.as_deref();
                 let rows = self.reader.read_rows(op.environment(txn), after, self.size, false);
@@ -199,7 +199,7 @@ impl<'a> Worker<'a> {
                 (last, rows.len(), rows)
             }
             Source::Log(range, wait) => {
-                op.session.process.set_state("altering table: applying concurrent changes");
+                op.session.process().set_state("altering table: applying concurrent changes");
                 let changed = self.reader.take_changed(op.environment(txn), range, self.size, wait);
                 let changed = changed.await?;
                 let Some(last) = changed.last else { return Ok(None) };
@@ -274,10 +274,10 @@ pub async fn lock_progress(
     rebuild: &Rebuild,
 ) -> Result<Progress> {
     let key = [progress_key(rebuild.id)];
-    let locked = op.session.process.interruptible(txn.lock(&key, Mode::Exclusive, LOCK_WAIT));
+    let locked = op.session.process().interruptible(txn.lock(&key, Mode::Exclusive, LOCK_WAIT));
     locked.await?.map_err(store_error)?;
     op.session.catch_up(txn.catalog_version()).await?;
-    if find(&op.session.catalog, old, rebuild.id).is_none_or(|it| it.has_failed) {
+    if find(op.session.catalog(), old, rebuild.id).is_none_or(|it| it.has_failed) {
         let message = "ALTER TABLE was taken over by another node, whose log says why it failed";
         return Err(Error::new(TAKEN_OVER, message));
     }

@@ -72,8 +72,8 @@ pub async fn start(
         now_micros: op.cx.now_micros,
     };
     let rebuild = Rebuild { id, rows, alteration, checks_generated, statement, has_failed: false };
-    let _owner = lock_as_owner(&op.session.store, &owner_lock(id)).await?;
-    let marked = op.session.engine.store.database().set(&MARKS, mark(id), "").await;
+    let _owner = lock_as_owner(op.session.store(), &owner_lock(id)).await?;
+    let marked = op.session.engine().store.database().set(&MARKS, mark(id), "").await;
     marked.map_err(|error| store_error(error.into()))?;
     let mut edit = op.edit().await?;
     if rebuild.alteration.name != old.table.name {
@@ -134,7 +134,7 @@ async fn take_over(
     let (text, mut cx) = (&statement.text[..], session.new_context());
     (cx.mode, cx.zone) = (SqlMode(statement.mode), TimeZone::parse(&statement.time_zone)?);
     (cx.collation, cx.now_micros) = (statement.collation, statement.now_micros);
-    session.process.begin(Some(text), session.database.as_deref());
+    session.process().begin(Some(text), session.database.as_deref());
     let op = &mut Operation::new(&mut session, &mut cx, text);
     let table = format!("{}.{}", old.name.database, old.name.name);
     let marked = engine.store.database().get(&MARKS, mark(id)).await;
@@ -210,10 +210,10 @@ async fn finish(
     let strict = rebuild.statement.foreign_key_checks;
     let mut checked = Table::clone(&new.table);
     checked.foreign_keys.retain(|key| key.parent != old.name);
-    references::check(&op.session.catalog, old, &mut checked, strict)?;
+    references::check(op.session.catalog(), old, &mut checked, strict)?;
     worker.empty_log(op).await?;
     let progress = lock_progress(op, &txn, old, rebuild).await?;
-    let is_read_only = op.session.catalog.globals.get("super_read_only") == Some(&true.into());
+    let is_read_only = op.session.catalog().globals.get("super_read_only") == Some(&true.into());
     if is_read_only && !rebuild.statement.is_replicated {
         let message = "The server was made read-only before this ALTER TABLE had ended";
         return Err(Error::new(1290, message));
@@ -223,7 +223,7 @@ async fn finish(
     if rebuild.rows != RowWork::Check {
         copy_counters(op, old, &new.table).await?;
     }
-    let stored = Arc::clone(op.session.catalog.base_table(&old.name)?);
+    let stored = Arc::clone(op.session.catalog().base_table(&old.name)?);
     let is_converted = rebuild.rows == RowWork::Convert;
     switch::run(op, &stored, alteration.clone(), progress.findings, is_converted).await?;
     Ok(if is_converted { progress.rows } else { 0 })
@@ -235,7 +235,7 @@ async fn copy_counters(op: &mut Operation<'_>, old: &Table, new: &Arc<Table>) ->
         copy::counter(op, &from, &to).await?;
     }
     if copy::keeps_counter(old, new) {
-        let last = op.session.engine.store.counter(&layout::auto_increment_counter(old.id)).await;
+        let last = op.session.engine().store.counter(&layout::auto_increment_counter(old.id)).await;
         switch::set_next_id(op, new, last.map_err(store_error)?.saturating_add(1)).await?;
     }
     Ok(())
@@ -243,8 +243,8 @@ async fn copy_counters(op: &mut Operation<'_>, old: &Table, new: &Arc<Table>) ->
 
 /// Takes the rebuild back and returns `error`, unless it turns out to have succeeded.
 async fn give_up(op: &mut Operation<'_>, old: &Table, id: TableId, error: Error) -> Result<u64> {
-    op.session.process.forget_interruption();
-    let _limit = op.session.process.suspend_limit();
+    op.session.process().forget_interruption();
+    let _limit = op.session.process().suspend_limit();
     // The client may be told of a failure only when no other node can finish the work.
     while let Err(error) = mark_failed(op, old, id).await {
         if !is_transient(&error) {
@@ -252,7 +252,7 @@ async fn give_up(op: &mut Operation<'_>, old: &Table, id: TableId, error: Error)
         }
         sleep(RETRY_PAUSE).await;
     }
-    let mut tables = op.session.catalog.objects.values().filter_map(|object| object.as_table());
+    let mut tables = op.session.catalog().objects.values().filter_map(|object| object.as_table());
     if tables.any(|stored| stored.last_rebuild == Some(id)) {
         return Ok(0);
     }

@@ -46,7 +46,7 @@ pub async fn filled(op: &mut Operation<'_>, table: &Arc<Table>) -> Result<()> {
 
 /// Whether a changefeed has a table.
 pub async fn is_published(op: &Operation<'_>, name: &TableName) -> Result<bool> {
-    let feeds = op.session.engine.replication.changefeeds.list().await?;
+    let feeds = op.session.engine().replication.changefeeds.list().await?;
     Ok(feeds.iter().any(|feed| feed.includes(name)))
 }
 
@@ -108,7 +108,7 @@ pub async fn changes_key(op: &Operation<'_>, old: &Table, new: &Table) -> Result
     if differs(true) == differs(false) {
         return Ok(differs(true));
     }
-    let mut feeds = op.session.engine.replication.changefeeds.list().await?;
+    let mut feeds = op.session.engine().replication.changefeeds.list().await?;
     feeds.retain(|feed| feed.includes(&old.name));
     Ok(feeds.is_empty() && differs(true) || feeds.iter().any(|it| differs(it.takes_unique_keys)))
 }

@@ -9,7 +9,8 @@ use std::collections::{HashMap, HashSet};
 /// MySQL changes a column once, by its old name, and only if the statement does not drop it.
 pub fn check(op: &Operation, name: &Name, changes: &[Change]) -> Result<()> {
     let name = op.session.resolve(name)?;
-    let stored = op.session.catalog.table(&name).filter(|_| !op.session.tables.is_temporary(&name));
+    let stored =
+        op.session.catalog().table(&name).filter(|_| !op.session.tables.is_temporary(&name));
     let Some(stored) = stored.filter(|it| super::may_repeat(op, &it.table)) else { return Ok(()) };
     let old: HashSet<_> = stored.table.columns.iter().map(|it| it.name.to_lowercase()).collect();
     // For each column, how many clauses change it, drop it or bring it into the table.

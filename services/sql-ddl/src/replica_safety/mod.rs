@@ -57,7 +57,7 @@ pub(crate) async fn prepare(
     }
     if may_repeat(op, table) {
         followers::protect(op.session, || {
-            if !alter::breaks_cascades(&op.session.catalog, old, table, changes) {
+            if !alter::breaks_cascades(op.session.catalog(), old, table, changes) {
                 return Ok(());
             }
             Err(Error::unsupported(

@@ -61,7 +61,7 @@ pub(crate) async fn run(session: &mut Session, table: &Table) -> Result<()> {
 
 /// Takes the mark off, and logs the defaults that the statement was logged without.
 async fn unmark(session: &mut Session, table: &Table) -> Result<()> {
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let (engine, txn) = (session.engine(), session.store().begin(Isolation::ReadCommitted));
     let key = progress_key(table.id);
     txn.lock(std::slice::from_ref(&key), Mode::Exclusive, OWNER_WAIT).await.map_err(store_error)?;
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
@@ -104,7 +104,7 @@ async fn take_over(engine: &Arc<Engine>, table: &Table) -> Result<()> {
     let mut session = Session::internal(Arc::clone(engine)).await?;
     session.refresh().await?;
     let Some(marked) =
-        session.catalog.tables().find(|it| it.table.id == table.id && it.repeats_rows)
+        session.catalog().tables().find(|it| it.table.id == table.id && it.repeats_rows)
     else {
         return Ok(());
     };
@@ -121,10 +121,10 @@ async fn batch(
     after: Option<&Bytes>,
     size: usize,
 ) -> Result<Vec<StoredRow>> {
-    session.process.check()?;
-    let txn = session.store.begin(Isolation::ReadCommitted);
+    session.process().check()?;
+    let txn = session.store().begin(Isolation::ReadCommitted);
     let wait = Wait::For(session.variables.metadata_lock_wait());
-    let (is_written, key) = (!lacks_defaults(&session.catalog, table), progress_key(table.id));
+    let (is_written, key) = (!lacks_defaults(session.catalog(), table), progress_key(table.id));
     let mut after = after.cloned();
     if is_written {
         txn.lock_name(&metadata_lock(&table.name), Mode::Shared, wait)
@@ -135,7 +135,7 @@ async fn batch(
         after = txn.get(&key, View::Newest).await.map_err(store_error)?;
     }
     session.catch_up(txn.catalog_version()).await?;
-    let current = session.catalog.entry_of(table);
+    let current = session.catalog().entry_of(table);
     // Another session may have finished the work.
     let Some(stored) = current.filter(|it| it.repeats_rows).cloned() else { return Ok(Vec::new()) };
     let table = Arc::clone(&stored.table);

@@ -63,7 +63,7 @@ async fn store_time(session: &mut Session) -> Result<()> {
     if was_seen_within(session, 1) {
         return Ok(());
     }
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let (engine, txn) = (session.engine(), session.store().begin(Isolation::ReadCommitted));
     let mut edit = Edit::begin_within(LOCK_WAIT, &engine.store, &engine.catalog, &txn).await?;
     edit.put(Record::Global { name: SEEN.into(), value: Value::Int(now_micros()) })?;
     edit.commit().await?;
@@ -71,13 +71,13 @@ async fn store_time(session: &mut Session) -> Result<()> {
 }
 
 fn is_followed(session: &Session) -> bool {
-    session.catalog.globals.contains_key(SEEN) && {
-        let retention_hours = session.engine.context.settings().number(BINLOG_RETENTION) as i64;
+    session.catalog().globals.contains_key(SEEN) && {
+        let retention_hours = session.engine().context.settings().number(BINLOG_RETENTION) as i64;
         was_seen_within(session, retention_hours + LAG_HOURS_MAX)
     }
 }
 
 fn was_seen_within(session: &Session, hours: i64) -> bool {
     let since = now_micros().saturating_sub(hours.saturating_mul(HOUR_MICROS));
-    matches!(session.catalog.globals.get(SEEN), Some(Value::Int(seen)) if *seen >= since)
+    matches!(session.catalog().globals.get(SEEN), Some(Value::Int(seen)) if *seen >= since)
 }

@@ -85,7 +85,7 @@ fn has_given_values(session: &Session) -> bool {
 
 /// The definition that a replica has of a written table, if it has generated columns.
 pub(crate) fn definition(session: &Session, table: &Arc<Table>) -> Option<Arc<Table>> {
-    let defined = has_given_values(session).then(|| session.catalog.table(&table.name)).flatten();
+    let defined = has_given_values(session).then(|| session.catalog().table(&table.name)).flatten();
     let table = defined.map(|it| &it.table).filter(|it| it.id == table.id).unwrap_or(table);
     table.columns.iter().any(|it| it.generated.is_some()).then(|| Arc::clone(table))
 }
@@ -226,8 +226,8 @@ pub async fn stale_value(
     }
     let (reader, mut after) = (isolated_writer(session, &table, cx)?, None::<bytes::Bytes>);
     loop {
-        session.process.check()?;
-        let transaction = &session.store.begin(Isolation::ReadCommitted);
+        session.process().check()?;
+        let transaction = &session.store().begin(Isolation::ReadCommitted);
         let environment = Environment { session, transaction, context: cx };
         let rows = reader.read_rows(environment, after.as_deref(), BATCH_ROWS, false).await?;
         for row in &rows {

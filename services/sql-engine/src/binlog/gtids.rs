@@ -36,7 +36,7 @@ pub(crate) fn forget(session: &mut Session) {
 
 /// Reads the values of the variables about GTIDs into the session.
 pub async fn load(session: &mut Session) -> Result<()> {
-    let (identity, store) = (session.engine.identity().await?, &session.engine.store);
+    let (identity, store) = (session.engine().identity().await?, &session.engine().store);
     let txn = store.begin(Isolation::RepeatableRead);
     let executed = replica::executed(&txn, &identity).await?;
     let feed_start = store.feed_start().await.map_err(store_error)?;
@@ -47,7 +47,7 @@ pub async fn load(session: &mut Session) -> Result<()> {
 
 pub(crate) fn read(session: &Session, name: &str) -> Option<Value> {
     if name == "binlog_expire_logs_seconds" {
-        return Some((session.engine.context.settings().number(BINLOG_RETENTION) * 3600).into());
+        return Some((session.engine().context.settings().number(BINLOG_RETENTION) * 3600).into());
     }
     let ReplicationVariables::Read { identity, executed, purged } = &session.binlog.variables
     else {
@@ -65,12 +65,13 @@ pub(crate) fn read(session: &Session, name: &str) -> Option<Value> {
 
 /// Carries out SET GLOBAL if the variable belongs to the replica, and returns whether it does.
 pub(crate) async fn assign(session: &Session, name: &str, value: &Value) -> Result<bool> {
-    let (replica, text) = (&session.engine.replication.replica, value.as_str().unwrap_or_default());
+    let (replica, text) =
+        (&session.engine().replication.replica, value.as_str().unwrap_or_default());
     match name {
         "gtid_purged" => {
             let gtids = text.trim_start().trim_start_matches('+').parse()?;
             let _exclusion = replica.locks.exclude_others().await?;
-            replica.control.add_gtids(gtids, session.engine.identity().await?).await?;
+            replica.control.add_gtids(gtids, session.engine().identity().await?).await?;
             replica::trust_position(replica).await?;
         }
         "gtid_slave_pos" => {
@@ -97,11 +98,11 @@ pub(crate) async fn wait_for(
         .as_str()
         .ok_or_else(|| Error::wrong_arguments("WAIT_FOR_EXECUTED_GTID_SET"))?
         .parse()?;
-    let (store, replica) = (&session.engine.store, &session.engine.replication.replica);
+    let (store, replica) = (&session.engine().store, &session.engine().replication.replica);
     let began = store.database().now();
-    session.process.set_state("Waiting for GTID to be committed");
+    session.process().set_state("Waiting for GTID to be committed");
     loop {
-        let executed = session.engine.executed().await?;
+        let executed = session.engine().executed().await?;
         let waited = store.database().now() - began;
         if executed.gtids.includes(&wanted) && !replica.copies.is_copying().await? {
             return Ok(false);
@@ -121,9 +122,9 @@ pub(crate) async fn wait_for_position(
 ) -> Result<Value> {
     let Some((base, number)) = file_parts(file) else { return Ok(Value::Null) };
     let (replica, database) =
-        (&session.engine.replication.replica, session.engine.store.database());
+        (&session.engine().replication.replica, session.engine().store.database());
     let (began, mut has_waited) = (database.now(), false);
-    session.process.set_state("Waiting for the replica SQL thread to advance position");
+    session.process().set_state("Waiting for the replica SQL thread to advance position");
     loop {
         let status = replica.control.status().await?.filter(|it| it.applier.run.is_some());
         let Some(Status { applied, copying, .. }) = status else { return Ok(Value::Null) };

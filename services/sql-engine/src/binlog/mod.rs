@@ -47,7 +47,7 @@ pub fn row_changed(
         return Ok(());
     }
     let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
-    session.engine.statistics.rows_changed[kind].fetch_add(1, Relaxed);
+    session.engine().statistics.rows_changed[kind].fetch_add(1, Relaxed);
     if session.binlog.statement.is_some() {
         return for_changefeeds(session, txn, table, change);
     }
@@ -190,7 +190,7 @@ pub fn with_definer(text: &[u8], mode: SqlMode, definer: &access::Definer) -> Re
 }
 
 pub(crate) async fn dump(session: &mut Session, command: u8, payload: Bytes) -> Result<Dump> {
-    session.access.require_on_server(&access::REPLICATE)?;
+    session.access().require_on_server(&access::REPLICATE)?;
     session.transactions.rollback().await;
     let variable = |name: &str| {
         let names = ["source", "master"].map(|prefix| format!("{prefix}_{name}"));
@@ -202,11 +202,11 @@ pub(crate) async fn dump(session: &mut Session, command: u8, payload: Bytes) -> 
     // MariaDB stops at any assertion, since it lacks the function.
     let runs_assertions = matches!(&session.binlog.client_program[..], b"mysqld" | b"mysqlbinlog")
         || is_mariadb(session);
-    let identity = session.engine.identity().await?;
-    let executed = session.engine.executed().await?.gtids;
+    let identity = session.engine().identity().await?;
+    let executed = session.engine().executed().await?.gtids;
     let settings = DumpSettings { heartbeat, checksum, runs_assertions, executed };
-    session.process.begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
-    Dump::begin(&session.engine.store, identity, (command, payload), settings).await
+    session.process().begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
+    Dump::begin(&session.engine().store, identity, (command, payload), settings).await
 }
 
 /// MariaDB names no program. A cluster and some change-capture tools announce MariaDB's capability

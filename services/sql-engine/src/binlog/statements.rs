@@ -61,7 +61,7 @@ pub(crate) fn record(
     };
     let is_table = |name: &TableName| {
         !session.tables.is_temporary(name)
-            && matches!(session.catalog.objects.get(name), Some(Object::Table(_)))
+            && matches!(session.catalog().objects.get(name), Some(Object::Table(_)))
     };
     let why = match () {
         () if plan.may_run_programs() || session.programs.is_running() => {
@@ -89,7 +89,7 @@ fn unsafe_part(session: &Session, plan: &Plan) -> Option<&'static str> {
         () if table.columns.iter().any(|it| it.auto_increment.is_some()) => {
             Some("may generate ids")
         }
-        () if session.catalog.cascades_from(&table.name) => Some("may cascade"),
+        () if session.catalog().cascades_from(&table.name) => Some("may cascade"),
         () if super::generated::has_stored(table) => {
             Some("changes a table with stored generated columns")
         }

@@ -46,40 +46,40 @@ pub fn result_type(name: &str, arguments: usize) -> Option<Result<Type>> {
 
 pub(crate) async fn call(session: &mut Session, name: &str, arguments: &[Value]) -> Result<Value> {
     crate::session::replication::source_link::check_local_lock(session, name).await?;
-    let (cx, diagnostics) = (&Context::default(), &mut session.diagnostics);
+    let cx = &Context::default();
     Ok(match (name, arguments) {
         ("database" | "schema", _) => session.database.clone().into(),
         ("version", _) => VERSION.into(),
-        ("current_role", _) => session.access.current_role().into(),
-        ("current_user", [definer]) if definer.to_text(cx) != session.access.account_name() => {
+        ("current_role", _) => session.access().current_role().into(),
+        ("current_user", [definer]) if definer.to_text(cx) != session.access().account_name() => {
             let definer = definer.to_text(cx);
             session
-                .access
+                .access()
                 .of_user(&definer)
                 .map_or(format!("{definer}@%"), |it| it.current_user())
                 .into()
         }
-        ("current_user", _) => session.access.current_user().into(),
+        ("current_user", _) => session.access().current_user().into(),
         ("user" | "session_user" | "system_user", _) => {
-            let login = session.programs.login.as_ref().unwrap_or(&session.access);
+            let login = session.programs.login.as_ref().unwrap_or(session.access());
             format!("{}@{}", login.login_name(), login.host()).into()
         }
-        ("connection_id", _) => Value::UInt(session.process.id.into()),
-        ("uuid_short", _) => Value::UInt(session.engine.snowflake_id().await?),
-        ("found_rows", _) => Value::Int(diagnostics.found_rows as i64),
-        ("row_count", _) => Value::Int(diagnostics.row_count),
-        ("last_insert_id", []) => Value::UInt(diagnostics.last_insert_id),
+        ("connection_id", _) => Value::UInt(session.process().id.into()),
+        ("uuid_short", _) => Value::UInt(session.engine().snowflake_id().await?),
+        ("found_rows", _) => Value::Int(session.diagnostics.found_rows as i64),
+        ("row_count", _) => Value::Int(session.diagnostics.row_count),
+        ("last_insert_id", []) => Value::UInt(session.diagnostics.last_insert_id),
         ("last_insert_id", [id]) => {
-            diagnostics.last_insert_id =
+            session.diagnostics.last_insert_id =
                 id.to_i128(cx)?.clamp(i64::MIN.into(), u64::MAX.into()) as u64;
-            diagnostics.assigned_insert_id = Some(diagnostics.last_insert_id);
-            if id.is_null() { Value::Null } else { Value::UInt(diagnostics.last_insert_id) }
+            session.diagnostics.assigned_insert_id = Some(session.diagnostics.last_insert_id);
+            if id.is_null() { Value::Null } else { Value::UInt(session.diagnostics.last_insert_id) }
         }
         ("random_bytes", [Value::Null]) => Value::Null,
         ("random_bytes", [length]) => random_bytes(length.to_i64(cx)?)?,
         ("sleep", [seconds]) => {
             let time = duration(seconds).filter(|_| !seconds.is_null());
-            session.process.set_state("User sleep");
+            session.process().set_state("User sleep");
             tokio::time::sleep(time.ok_or_else(|| Error::wrong_arguments("sleep."))?).await;
             Value::Int(0)
         }
@@ -140,7 +140,7 @@ fn lock_name(name: &Value) -> Result<String> {
 }
 
 async fn holder(session: &Session, name: &str) -> Result<Option<u64>> {
-    session.store.name_holder(name.as_bytes()).await.map_err(store_error)
+    session.store().name_holder(name.as_bytes()).await.map_err(store_error)
 }
 
 async fn get_lock(session: &mut Session, name: String, timeout: Duration) -> Result<bool> {
@@ -149,9 +149,9 @@ async fn get_lock(session: &mut Session, name: String, timeout: Duration) -> Res
         *times += 1;
         return Ok(true);
     }
-    session.process.set_state("User lock");
+    session.process().set_state("User lock");
     let wait = if timeout.is_zero() { Wait::No } else { Wait::For(timeout) };
-    match session.store.lock_name(name.as_bytes(), Mode::Exclusive, wait).await {
+    match session.store().lock_name(name.as_bytes(), Mode::Exclusive, wait).await {
         Ok(lock) => Ok(session.locks.named.insert(name, (lock, 1)).is_none()),
         Err(sql_store::Error::LockTimeout | sql_store::Error::WouldWait) => Ok(false),
         Err(sql_store::Error::Deadlock) => {

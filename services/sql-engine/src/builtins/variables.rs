@@ -31,14 +31,14 @@ pub(crate) fn global_value(session: &Session, definition: &Definition) -> Value 
         return value;
     }
     match definition.name {
-        "hostname" => format!("node-{}", session.engine.context.node()).into(),
-        "port" => Value::UInt(session.engine.port.get().copied().unwrap_or(0).into()),
-        name => session.catalog.globals.get(name).cloned().unwrap_or(definition.default_value()),
+        "hostname" => format!("node-{}", session.engine().context.node()).into(),
+        "port" => Value::UInt(session.engine().port.get().copied().unwrap_or(0).into()),
+        name => session.catalog().globals.get(name).cloned().unwrap_or(definition.default_value()),
     }
 }
 
 pub(crate) fn session_value(session: &Session, name: &str) -> Value {
-    let current = session.database.as_ref().and_then(|name| session.catalog.databases.get(name));
+    let current = session.database.as_ref().and_then(|name| session.catalog().databases.get(name));
     let current = || session.variables.database_collation().or(current.copied());
     let collation = || current().unwrap_or_else(|| session.variables.server_collation());
     match name {
@@ -47,7 +47,7 @@ pub(crate) fn session_value(session: &Session, name: &str) -> Value {
         "last_insert_id" | "identity" => session.diagnostics.last_insert_id.into(),
         "warning_count" => (session.diagnostics.warning_count as u64).into(),
         "error_count" => (session.diagnostics.error_count() as u64).into(),
-        "pseudo_thread_id" => u64::from(session.process.id).into(),
+        "pseudo_thread_id" => u64::from(session.process().id).into(),
         "timestamp" => (session.new_context().now_micros as f64 / 1e6).into(),
         _ => session.variables.value(name),
     }

@@ -139,7 +139,7 @@ fn run_rare<'a>(
             | Statement::Replication(_)
             | Statement::Account(_)
             | Statement::SetRole(_) => {
-                let administration = session.engine.administration;
+                let administration = session.engine().administration;
                 return administration.run(session, cx, statement, text, sink).await;
             }
             Statement::Call(it) => return Ok(call::run(session, cx, (it, &[]), sink).await?.0),
@@ -162,7 +162,7 @@ fn run_rare<'a>(
             Statement::LockAll => locks::lock_all(session).await?,
             Statement::UnlockTables => locks::unlock_tables(session).await?,
             Statement::Flush => {
-                session.access.require_on_server(&access::RELOAD)?;
+                session.access().require_on_server(&access::RELOAD)?;
                 session.transactions.commit().await?;
             }
             Statement::Kill { query_only, id } => {
@@ -206,7 +206,7 @@ async fn execute(
     if !session.programs.is_running() {
         session.work.shape = Some(Arc::clone(&prepared.shape));
     }
-    let outer_authors = session.access.limit_to(&prepared.authors);
+    let outer_authors = session.limit_to(&prepared.authors);
     let result = match values.len() == prepared.parameter_count() {
         true if matches!(prepared.statement, Statement::Call(_)) => {
             let called = call_prepared(session, cx, &mut prepared, &values, sink).await;
@@ -217,7 +217,7 @@ async fn execute(
         true => run_prepared(session, cx, &mut prepared, &values, sink).await,
         false => Err(Error::wrong_arguments("EXECUTE")),
     };
-    session.access.restore_limit(outer_authors);
+    session.restore_limit(outer_authors);
     // A procedure that it has called may have prepared another statement under this name.
     session.plans.prepared.entry(name.to_owned()).or_insert(prepared);
     result

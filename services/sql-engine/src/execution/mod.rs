@@ -76,8 +76,8 @@ pub(crate) async fn execute(
     // A script of statements that never wait must still let other tasks run.
     tokio::task::coop::consume_budget().await;
     session.count(Counted::Question, 1);
-    let running = session.memory.request();
-    session.process.attach(&running);
+    let running = session.memory().request();
+    session.process().attach(&running);
     let result = running.scope(pin!(run(session, request, sink))).await;
     if matches!(result, Ok(Response::NeedsFile(_))) {
         return result;
@@ -115,7 +115,7 @@ async fn run(
         }
         Request::Text(text) => match syntax::parse(text, cx.mode) {
             Ok(statement) => {
-                session.engine.statistics.parses.add(1);
+                session.engine().statistics.parses.add(1);
                 let shown = begin(session, &statement, counter(&statement, text), text);
                 session.work.shape = Some(Arc::new(Shape::of(text, cx.mode)));
                 let result = match (session.locks.check_before(&statement).await, &statement) {
@@ -211,8 +211,12 @@ fn begin<'a>(
     gtids::forget(session);
     counter.into_iter().for_each(|counter| session.count(counter, 1));
     let text = shown(statement, text);
-    session.process.begin(Some(&text), session.database.as_deref());
-    session.access.statement_time_max().into_iter().for_each(|time| session.process.limit(time));
+    session.process().begin(Some(&text), session.database.as_deref());
+    session
+        .access()
+        .statement_time_max()
+        .into_iter()
+        .for_each(|time| session.process().limit(time));
     text
 }
 

@@ -54,7 +54,7 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
     let _charge = memory::charge(STATEMENT_BYTES + 2 * text.len() + TOKEN_BYTES * tokens.len())?;
     let (text, database, mode) = (text.to_vec(), session.database.clone(), cx.mode);
     let (shape, plan) = (std::sync::Arc::new(crate::digests::Shape::of(&text, mode)), None);
-    let authors = session.access.authors();
+    let authors = session.access().authors();
     let prepared =
         Prepared { text, shape, statement, placeholders, database, mode, authors, plan, _charge };
     Ok((prepared, columns))

@@ -91,10 +91,11 @@ pub async fn run(
         _ => return Ok(None),
     }
     let timeout = session.variables.settings.lock_wait;
+    let process = Arc::clone(session.process());
     if let Some(link) = &mut session.transactions.link {
-        session.process.set_state("Waiting for the replica to apply this session's writes");
-        session.process.interruptible(link.await_own_writes(timeout)).await??;
-        session.process.set_state("executing");
+        process.set_state("Waiting for the replica to apply this session's writes");
+        process.interruptible(link.await_own_writes(timeout)).await??;
+        process.set_state("executing");
     }
     Ok(None)
 }
@@ -107,7 +108,7 @@ async fn check_locks(session: &mut Session) -> Result<()> {
     }
     session.refresh().await?;
     if is_switched_on(session)
-        && session.engine.replication.replica.control.source().await?.is_some()
+        && session.engine().replication.replica.control.source().await?.is_some()
     {
         return Ok(());
     }
@@ -128,7 +129,7 @@ fn check_replicated(session: &Session, plan: &Plan) -> Result<()> {
 }
 
 fn is_switched_on(session: &Session) -> bool {
-    session.catalog.globals.contains_key(SWITCH)
+    session.catalog().globals.contains_key(SWITCH)
         && session.check_writable().is_err_and(|error| error.code == 1290)
 }
 
@@ -157,12 +158,13 @@ async fn connect(session: &mut Session) -> Result<bool> {
     if session.transactions.link.as_ref().is_some_and(|link| link.in_transaction) {
         return Ok(true);
     }
-    let replica = &session.engine.replication.replica;
+    let replica = &session.engine().replication.replica;
     let source = if is_wanted(session) { replica::forwarding_source(replica).await? } else { None };
     let Some(source) = source else { return Ok(false) };
-    let link = session.transactions.link.get_or_insert_with(|| Link::new(Arc::clone(replica)));
+    let (replica, process) = (Arc::clone(replica), Arc::clone(session.process()));
+    let link = session.transactions.link.get_or_insert_with(|| Link::new(replica));
     let connected = link.connect(source, session.variables.settings.found_rows);
-    session.process.interruptible(connected).await?.map(|()| true)
+    process.interruptible(connected).await?.map(|()| true)
 }
 
 async fn forward(
@@ -186,7 +188,7 @@ async fn forward(
     let knows_default = link.knows_default_collation();
     let prelude = text::prelude(session, isolation, knows_default);
     let variables = text::assignments(session, cx, &text.variables, knows_default);
-    let process = Arc::clone(&session.process);
+    let process = Arc::clone(session.process());
     process.set_state("Waiting for the source");
     // Whoever takes a lock must then read what its last holder wrote, as if it were its own write.
     let writes = !taken.is_empty() || plan.is_some_and(|it| it.writes() || it.calls_functions());

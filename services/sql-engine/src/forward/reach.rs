@@ -25,7 +25,7 @@ pub fn check(
     plan: &Plan,
     used: &[(Privilege, TableName, Option<String>)],
 ) -> Result<()> {
-    let catalog = &session.catalog;
+    let catalog = session.catalog();
     for (privilege, name, _) in used {
         if *privilege != Privilege::Execute && !catalog.objects.contains_key(name) {
             return Err(refusal(name, "is no replicated table"));

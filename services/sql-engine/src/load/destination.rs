@@ -24,7 +24,7 @@ impl Destination {
         replaces: bool,
         cx: &Context,
     ) -> Result<Destination> {
-        let names = match session.catalog.objects.get(name) {
+        let names = match session.catalog().objects.get(name) {
             Some(Object::View(stored)) if !session.tables.is_temporary(name) => {
                 stored.view.columns.clone()
             }

@@ -63,21 +63,21 @@ struct Mapping {
 
 impl Load {
     pub async fn begin(session: &mut Session, load: &LoadData, text: &[u8]) -> Result<Box<Load>> {
-        if session.catalog.globals.contains_key("local_infile") {
+        if session.catalog().globals.contains_key("local_infile") {
             return Err(Load::disabled());
         }
         let name = session.resolve(&load.table)?;
         if !session.tables.is_temporary(&name) {
-            session.access.require(&access::INSERT, &name)?;
+            session.access().require(&access::INSERT, &name)?;
             if load.replace {
-                session.access.require(&access::DELETE, &name)?;
+                session.access().require(&access::DELETE, &name)?;
             }
-            session.access.audit_write(&access::INSERT, [&name].into_iter());
+            session.access().audit_write(&access::INSERT, [&name].into_iter());
         }
         let assigned = session.variables.database_collation().map(|it| it.charset());
         let cx = session.new_context();
         let (scope, destination) = open(session, &name, load.replace, &cx).await?;
-        let default = session.catalog.collation_of(&name.database).unwrap_or_default().charset();
+        let default = session.catalog().collation_of(&name.database).unwrap_or_default().charset();
         let charset = load.charset.or(assigned).unwrap_or(default);
         Ok(Box::new(Load {
             charge: Charge::default(),
@@ -164,7 +164,7 @@ impl Load {
     /// A function must see the rows before its own, and a trigger the variables of its own line.
     fn runs_programs(&self, session: &Session) -> bool {
         self.mapping.plans.iter().any(|(_, plan)| plan.calls_functions())
-            || !session.catalog.programs.triggers_of(&self.table.name).is_empty()
+            || !session.catalog().programs.triggers_of(&self.table.name).is_empty()
     }
 
     async fn row(&mut self, session: &mut Session, line: Line) -> Result<Vec<Value>> {
@@ -226,7 +226,7 @@ impl Load {
     }
 
     async fn write(&mut self, session: &mut Session) -> Result<()> {
-        let (rows, process) = (std::mem::take(&mut self.rows), Arc::clone(&session.process));
+        let (rows, process) = (std::mem::take(&mut self.rows), Arc::clone(session.process()));
         let first = self.written + 1;
         (self.written, self.row_bytes) = (self.written + rows.len() as u64, 0);
         process.check()?;

@@ -50,32 +50,32 @@ use kit::resources::Client;
 use sql_query::schema::{Authors, Statistics, TableName};
 use sql_query::{Plan, Statement};
 use sql_types::{Context, Error, Result, Value};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
-/// One client's state.
+/// One client's state. Only the parts that statements change independently of each other are public.
 #[expect(missing_docs, reason = "the names say what they hold")]
 pub struct Session {
-    pub engine: Arc<Engine>,
-    pub process: Arc<Process>,
-    pub access: Access,
-    pub store: sql_store::Session,
-    /// The catalog that statements are planned with. It may be stale between statements.
-    pub catalog: Arc<Catalog>,
+    engine: Arc<Engine>,
+    process: Arc<Process>,
+    access: Access,
+    store: sql_store::Session,
+    catalog: Arc<Catalog>,
     pub database: Option<String>,
     pub variables: Variables,
     pub user_variables: memory::UserVariables,
-    pub memory: memory::Memory,
+    memory: memory::Memory,
     pub transactions: transactions::Transactions,
     pub locks: locks::Locks,
     pub diagnostics: Diagnostics,
-    pub commands: Commands,
-    pub work: work::Work,
+    commands: Commands,
+    pub(crate) work: work::Work,
     pub tables: tables::LocalTables,
-    pub plans: plans::Plans,
+    pub(crate) plans: plans::Plans,
     pub programs: programs::Running,
-    pub binlog: binlog::BinlogState,
+    pub(crate) binlog: binlog::BinlogState,
     pub replay: self::replication::Replay,
 }
 
@@ -137,6 +137,75 @@ impl Session {
         session.replay.copies_rows = true;
         session.limit_to_source().await?;
         Ok(session)
+    }
+
+    /// What the node's sessions share.
+    pub fn engine(&self) -> &Arc<Engine> {
+        &self.engine
+    }
+
+    /// Its entry in the process list.
+    pub fn process(&self) -> &Arc<Process> {
+        &self.process
+    }
+
+    /// Who its user is, and what that user may do.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// Its identity in the lock table.
+    pub fn store(&self) -> &sql_store::Session {
+        &self.store
+    }
+
+    /// The catalog that statements are planned with. It may be stale between statements.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
+    /// What it is charged for.
+    pub fn memory(&self) -> &memory::Memory {
+        &self.memory
+    }
+
+    /// Its counters of SHOW STATUS.
+    pub fn commands(&self) -> &Commands {
+        &self.commands
+    }
+
+    /// Plans with a catalog that is not stored yet, and returns the one that must be put back.
+    pub fn replace_catalog(&mut self, catalog: Arc<Catalog>) -> Arc<Catalog> {
+        std::mem::replace(&mut self.catalog, catalog)
+    }
+
+    /// Makes it plan its statements again, after a change that they may depend on.
+    pub fn forget_plans(&mut self) {
+        self.plans.invalidate();
+    }
+
+    /// Replaces the active roles.
+    pub fn set_roles(&mut self, roles: BTreeSet<String>) {
+        self.access.set_roles(roles);
+    }
+
+    /// Adds authors to all that it does, and returns those that it had.
+    pub fn limit_to(&mut self, authors: &Authors) -> Authors {
+        self.access.limit_to(authors)
+    }
+
+    pub(crate) fn restore_limit(&mut self, authors: Authors) {
+        self.access.restore_limit(authors);
+    }
+
+    /// Charges it to another connection from now on.
+    pub(crate) fn move_to(&mut self, client: Client) {
+        self.memory.move_to(client);
+    }
+
+    /// Sets the warnings that are added when the statement ends.
+    pub fn warn_at_end(&mut self, warnings: Vec<Error>) {
+        self.work.warnings = warnings;
     }
 
     /// Makes those who have chosen the source the authors of all that this session does.

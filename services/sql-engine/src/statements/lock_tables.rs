@@ -18,8 +18,8 @@ pub async fn run(session: &mut Session, wanted: &[(Name, bool)]) -> Result<()> {
     for (name, writes) in wanted {
         let name = session.resolve(name)?;
         if !session.tables.is_temporary(&name) {
-            session.access.require_in_database(&access::LOCK, &name)?;
-            session.access.require_if_strict(&access::SELECT, &name)?;
+            session.access().require_in_database(&access::LOCK, &name)?;
+            session.access().require_if_strict(&access::SELECT, &name)?;
             for name in with_base_tables(session, name).await? {
                 *tables.entry(name).or_default() |= *writes;
             }
@@ -42,7 +42,7 @@ async fn add_tables_of_triggers(
 ) -> Result<()> {
     let mut pending = Vec::from_iter(tables.iter().filter(|it| *it.1).map(|it| it.0.clone()));
     while let Some(table) = pending.pop() {
-        for (used, writes) in trigger_tables::find(&session.catalog, &table)? {
+        for (used, writes) in trigger_tables::find(session.catalog(), &table)? {
             if session.tables.is_temporary(&used) {
                 continue;
             }
@@ -61,7 +61,7 @@ async fn add_tables_of_triggers(
 async fn with_base_tables(session: &mut Session, name: TableName) -> Result<Vec<TableName>> {
     session.refresh().await?;
     let mut names = Vec::new();
-    if let Ok(Object::View(_)) = session.catalog.object(&name) {
+    if let Ok(Object::View(_)) = session.catalog().object(&name) {
         let (database, view) = (quote_name(&name.database), quote_name(&name.name));
         let (text, cx) = (format!("SELECT 1 FROM {database}.{view}"), session.new_context());
         // The session cannot use a view that it cannot plan, so there is nothing to protect.

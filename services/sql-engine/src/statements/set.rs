@@ -74,7 +74,7 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                     value = merged_switches(session, *scope, definition, &value)?;
                 }
                 if definition.name == "binlog_format" && value != definition.default_value() {
-                    session.access.require_on_server(&access::VARIABLES)?;
+                    session.access().require_on_server(&access::VARIABLES)?;
                     if *scope == Scope::Global {
                         return Err(Error::unsupported(
                             "binlog_format = STATEMENT for all sessions",
@@ -164,7 +164,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             1228,
             format!("Variable '{name}' is a SESSION variable and can't be used with SET GLOBAL"),
         ),
-        (Scope::Global, _) => return session.access.require_on_server(&access::VARIABLES),
+        (Scope::Global, _) => return session.access().require_on_server(&access::VARIABLES),
         (_, VarScope::Global) => (
             1229,
             format!("Variable '{name}' is a GLOBAL variable and should be set with SET GLOBAL"),
@@ -187,7 +187,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             "Cannot change the binary logging format inside a stored function or trigger".into(),
         ),
         _ if name == "sql_log_bin" || name == "underpin_restoring" => {
-            return session.access.require_on_server(&access::VARIABLES);
+            return session.access().require_on_server(&access::VARIABLES);
         }
         _ => return Ok(()),
     };
@@ -220,17 +220,17 @@ pub async fn store_globals(
 ) -> Result<()> {
     if let Some((_, digits)) = values.iter().find(|(name, _)| *name == "div_precision_increment") {
         session.refresh().await?;
-        for stored in session.catalog.tables() {
+        for stored in session.catalog().tables() {
             check_division_digits(digits, &stored.table)?;
         }
     }
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let (engine, txn) = (session.engine(), session.store().begin(Isolation::ReadCommitted));
     if values.iter().any(|(name, value)| {
         matches!(*name, "read_only" | "super_read_only") && *value == true.into()
     }) {
         let wait = Wait::For(session.variables.metadata_lock_wait());
         let locked = txn.lock_name(WRITERS_LOCK, Mode::Exclusive, wait);
-        session.process.interruptible(locked).await?.map_err(sql_query::store_error)?;
+        session.process().interruptible(locked).await?.map_err(sql_query::store_error)?;
     }
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await?;
     if values.contains(&("super_read_only", false.into())) {

@@ -74,7 +74,7 @@ async fn start(session: &mut Session, xid: &Xid) -> Result<()> {
 async fn prepare(session: &mut Session, xid: &Xid) -> Result<()> {
     attached(session, xid, State::Idle)?;
     let Attached { branch, .. } = *session.transactions.xa.take().ok_or_else(unknown)?;
-    let note = Note { format: xid.format, user: session.access.account_name() };
+    let note = Note { format: xid.format, user: session.access().account_name() };
     let prepared = branch.prepare(stored::encode(&note)).await;
     session.transactions.rollback().await;
     session.transactions.has_prepared = prepared.is_ok();
@@ -91,7 +91,7 @@ async fn finish(session: &mut Session, xid: &Xid, commit: bool) -> Result<()> {
         stored::decode(note)
             .is_ok_and(|note: Note| note.format == xid.format && sees(session, &note))
     };
-    match Branch::finish(&session.store, name(xid), commit, accepts).await {
+    match Branch::finish(session.store(), name(xid), commit, accepts).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(unknown()),
         // This must not look like a deadlock, after which a coordinator would give the branch up.
@@ -101,7 +101,7 @@ async fn finish(session: &mut Session, xid: &Xid, commit: bool) -> Result<()> {
 
 async fn recover(session: &Session, as_hex: bool) -> Result<Listing> {
     let mut listing = Listing::new("formatID:int,gtrid_length:int,bqual_length:int,data");
-    for (name, note) in Branch::list(&session.engine.store).await.map_err(store_error)? {
+    for (name, note) in Branch::list(&session.engine().store).await.map_err(store_error)? {
         let (note, global, data) = (stored::decode(&note)?, i64::from(name[0]), name.slice(1..));
         if sees(session, &note) {
             let branch = data.len() as i64 - global;
@@ -133,7 +133,7 @@ fn may_roll_back(session: &Session, xid: &Xid) -> bool {
 }
 
 fn sees(session: &Session, note: &Note) -> bool {
-    let access = &session.access;
+    let access = session.access();
     note.user == access.account_name() && !access.is_deleted()
         || access.may_on_server(&access::RECOVER)
 }

@@ -94,10 +94,10 @@ pub async fn run(
             sleep(STOP_GRACE).await;
         }),
     };
-    connection.packets.input.charge_to(&connection.session.memory.account);
+    connection.packets.input.charge_to(&connection.session.memory().account);
     connection.ok();
     let mut is_sending = false;
-    while connection.flush().await && !connection.session.process.is_killed() {
+    while connection.flush().await && !connection.session.process().is_killed() {
         let result = match connection.next_command().await {
             Ok(payload) => connection.dispatch(Reader(payload)).await,
             Err(None) => break,
@@ -107,7 +107,7 @@ pub async fn run(
             }
         };
         if let Err(error) = result {
-            let is_cut_off = connection.session.engine.context.is_cut_off();
+            let is_cut_off = connection.session.engine().context.is_cut_off();
             let results = connection.session.variables.presentation().collation;
             let charset = results.map_or(Charset::Utf8mb4, |it| it.charset());
             reply::error(&mut connection.packets.output, &error, is_cut_off, charset);
@@ -142,8 +142,8 @@ impl Connection {
             read = self.packets.read(variables.packet_max()) => read.map_err(read_error),
             () = &mut self.idle => Err(None),
             () = &mut self.stop, if !has_unfinished_work(&self.session) => Err(None),
-            () = self.session.process.killed() => Err(None),
-            why = self.session.memory.account.interrupted() => Err(Some(connection_closed(why))),
+            () = self.session.process().killed() => Err(None),
+            why = self.session.memory().account.interrupted() => Err(Some(connection_closed(why))),
         }
     }
 
@@ -154,7 +154,7 @@ impl Connection {
             PING if self.peer.client.delay_stop().is_none()
                 && !has_unfinished_work(&self.session) =>
             {
-                self.session.process.kill(false);
+                self.session.process().kill(false);
                 return Ok(());
             }
             _ if self.stop_guard.is_none() => {
@@ -165,7 +165,7 @@ impl Connection {
             STMT_EXECUTE => return self.execute(fields).await,
             FIELD_LIST => return self.list_fields(&fields.terminated()).await,
             QUIT => {
-                self.session.process.kill(false);
+                self.session.process().kill(false);
                 return Ok(());
             }
             STMT_CLOSE => {
@@ -190,7 +190,7 @@ impl Connection {
                 self.stop_guard = None;
                 return Box::pin(self.dump(command, fields.rest())).await;
             }
-            PING if self.session.engine.context.is_cut_off() => return Err(reply::cut_off()),
+            PING if self.session.engine().context.is_cut_off() => return Err(reply::cut_off()),
             PING => self.session.ping().await?,
             REGISTER_REPLICA => self.register_replica(fields)?,
             INIT_DB => {
@@ -213,7 +213,7 @@ impl Connection {
     async fn query(&mut self, text: &[u8]) -> Result<()> {
         let mut script = Script::new(text, self.agreed.has(Capabilities::MULTI_STATEMENTS));
         loop {
-            let (variables, account) = (&self.session.variables, &self.session.memory.account);
+            let (variables, account) = (&self.session.variables, &self.session.memory().account);
             // The statement before it may have been SET NAMES.
             let next =
                 script.next_within(account, (variables.client_charset(), variables.mode), |it| {
@@ -224,7 +224,7 @@ impl Connection {
             answer(session, packets, self.agreed, Request::Text(&statement), !script.is_done())
                 .await?;
             let is_stuck = self.packets.output.is_full() && !self.flush().await;
-            if is_stuck || self.session.process.is_killed() && !script.is_done() {
+            if is_stuck || self.session.process().is_killed() && !script.is_done() {
                 return Err(self.fatal(Error::interrupted()));
             }
         }
@@ -232,7 +232,7 @@ impl Connection {
     }
 
     fn register_replica(&mut self, mut fields: Reader) -> Result<()> {
-        self.session.access.require_on_server(&REPLICATE)?;
+        self.session.access().require_on_server(&REPLICATE)?;
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(255)]).into_owned();
         let (server_id, host) = (fields.u32()?, text(&fields.string()?));
@@ -240,14 +240,14 @@ impl Connection {
         let variable = |name: &str| self.session.user_variables.get(name)?.0.as_bytes();
         let uuid = variable("replica_uuid").or(variable("slave_uuid")).map(|it| text(it));
         let uuid = uuid.unwrap_or_default();
-        self.session.process.set_replica(ReplicaRow { server_id, host, port, uuid });
+        self.session.process().set_replica(ReplicaRow { server_id, host, port, uuid });
         Ok(())
     }
 
     /// Sends the binlog until its end, or until the client leaves or loses the privilege.
     async fn dump(&mut self, command: u8, payload: Bytes) -> Result<()> {
         let mut dump = crate::binlog::dump(&mut self.session, command, payload).await?;
-        let process = Arc::clone(&self.session.process);
+        let process = Arc::clone(self.session.process());
         let mut follower = Follower::of(&self.session);
         loop {
             if let Some(follower) = &mut follower {
@@ -256,10 +256,10 @@ impl Connection {
             let events = tokio::select! {
                 events = process.interruptible(dump.next()) => Some(events??),
                 () = self.packets.input.closed() => None,
-                () = self.session.access.until_denied_on_server(&REPLICATE) => None,
+                () = self.session.access().until_denied_on_server(&REPLICATE) => None,
             };
-            if !self.session.access.may_on_server(&REPLICATE) {
-                self.session.access.require_on_server(&REPLICATE).map_err(|it| self.fatal(it))?;
+            if !self.session.access().may_on_server(&REPLICATE) {
+                self.session.access().require_on_server(&REPLICATE).map_err(|it| self.fatal(it))?;
             }
             let Some(events) = events.ok_or_else(|| self.fatal(Error::interrupted()))? else {
                 reply::end_of_rows(&mut self.packets.output, self.agreed, status(&self.session));
@@ -285,7 +285,7 @@ impl Connection {
             return Err(Prepared::too_many());
         }
         let text = self.session.variables.decode(text);
-        let request = self.session.memory.request();
+        let request = self.session.memory().request();
         let (prepared, columns) =
             request.scope(pin!(execution::prepare(&mut self.session, &text))).await?;
         let count = u16::try_from(prepared.parameter_count())
@@ -295,7 +295,7 @@ impl Connection {
         self.last_statement_id = self.last_statement_id.wrapping_add(1);
         self.statements.insert(
             self.last_statement_id,
-            (prepared, Parameters::new(self.session.memory.account.charge())),
+            (prepared, Parameters::new(self.session.memory().account.charge())),
         );
         self.packets.output.write(|out| {
             out.push(0);
@@ -376,7 +376,7 @@ impl Connection {
 
     /// A failure closes the connection, so that nobody goes on as the earlier user.
     async fn change_user(&mut self, login: Login) -> Result<()> {
-        let (engine, known) = (&self.session.engine, (&self.peer, self.greeting, self.agreed));
+        let (engine, known) = (self.session.engine(), (&self.peer, self.greeting, self.agreed));
         // Clients differ in the method of their first proof here, so they are asked for another.
         let login = Login { plugin: Bytes::new(), ..login };
         let session = login::open_session(engine, &mut self.packets, known, login).await;
@@ -387,12 +387,12 @@ impl Connection {
 
     async fn replace_session(&mut self, session: Session) {
         self.statements.clear();
-        self.packets.input.charge_to(&session.memory.account);
+        self.packets.input.charge_to(&session.memory().account);
         std::mem::replace(&mut self.session, session).release().await;
     }
 
     fn statistics(&self) -> String {
-        let engine = &self.session.engine;
+        let engine = self.session.engine();
         let (uptime, threads) =
             (engine.statistics.started.elapsed().as_secs(), engine.processes.count());
         let (questions, slow) =
@@ -411,7 +411,7 @@ impl Connection {
 
     /// Has the connection closed once the client has been sent `error`.
     fn fatal(&self, error: Error) -> Error {
-        self.session.process.kill(false);
+        self.session.process().kill(false);
         error
     }
 
@@ -423,7 +423,7 @@ impl Connection {
         let flushed = timeout(self.session.variables.write_timeout(), self.packets.output.flush());
         // A killed client that does not read must not keep its answer's memory.
         let killed = async {
-            self.session.process.killed().await;
+            self.session.process().killed().await;
             sleep(LINGER).await;
         };
         tokio::select! {
@@ -446,7 +446,7 @@ async fn answer(
     if let Err(exceeded) = packets.usage.admit()
         && !request.cleans_up(session)
     {
-        return Err(login::over_quota(session.access.user(), exceeded));
+        return Err(login::over_quota(session.access().user(), exceeded));
     }
     let status = |session: &Session| {
         let status = status(session);
@@ -458,7 +458,7 @@ async fn answer(
     let encoding =
         if matches!(request, Request::Text(_)) { Encoding::Text } else { Encoding::Binary };
     let (process, write_timeout) =
-        (Arc::clone(&session.process), session.variables.write_timeout());
+        (Arc::clone(session.process()), session.variables.write_timeout());
     let mut rows =
         RowWriter::new(&mut packets.output, agreed, encoding, status(session), write_timeout);
     let disconnected = async {
@@ -482,7 +482,7 @@ async fn answer(
         }
         Response::Done(Done::Ok(outcome)) => outcome,
         Response::NeedsFile(load) => {
-            let request = process.request().unwrap_or_else(|| session.memory.request());
+            let request = process.request().unwrap_or_else(|| session.memory().request());
             let loaded =
                 request.scope(Box::pin(receive_file(session, packets, agreed, load))).await;
             drop(request);
@@ -515,7 +515,7 @@ async fn receive_file(
             _ => is_open = false,
         }
     }
-    session.process.kill(false);
+    session.process().kill(false);
     load.finish(session, Err(Error::new(1158, "Got an error reading communication packets"))).await
 }
 

@@ -95,7 +95,7 @@ pub async fn open_session(
     let mut session =
         Session::open(Arc::clone(engine), greeting.id, Some(caller), user, peer.client.clone())
             .await?;
-    if peer.client.is_over_limit() && !session.access.may_on_server(&crate::access::CONNECTIONS) {
+    if peer.client.is_over_limit() && !session.access().may_on_server(&crate::access::CONNECTIONS) {
         return Err(Error::new(1040, "Too many connections"));
     }
     peer.client.keep_over_limit();

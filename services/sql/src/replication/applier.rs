@@ -74,7 +74,7 @@ impl replica::Session for Applier {
     ) -> BoxFuture<'a, Result<Arc<Table>>> {
         Box::pin(async move {
             self.lock_definitions(txn, [name]).await?;
-            let table = Arc::clone(&self.session.catalog.base_table(name)?.table);
+            let table = Arc::clone(&self.session.catalog().base_table(name)?.table);
             self.lock_children(txn, name).await?;
             let locked = txn.lock_range(table_range(table.id), Mode::Exclusive, self.wait());
             locked.await.map(|()| table).map_err(store_error)
@@ -127,13 +127,13 @@ impl replica::Session for Applier {
         Box::pin(async move {
             let mut cx = self.row_context();
             if changes.is_mariadb && self.may_cascade(changes) {
-                cascades::check_types(&self.session.catalog, &changes.table)?;
+                cascades::check_types(self.session.catalog(), &changes.table)?;
             }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
             session.replay.applies_cluster = changes.is_from_cluster;
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
-                cascades::check_parent(&session.catalog, &changes.table)?;
+                cascades::check_parent(session.catalog(), &changes.table)?;
             }
             virtuals::warn(&mut self.virtuals, changes.is_mariadb, &changes.table)?;
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
@@ -151,7 +151,7 @@ impl replica::Session for Applier {
             if let Some(table) = empty {
                 table.confirm(session, txn).await?;
             }
-            session.engine.statistics.rows_examined.add(finder.take_examined());
+            session.engine().statistics.rows_examined.add(finder.take_examined());
             session.note_changes();
             Ok(())
         })
@@ -160,7 +160,7 @@ impl replica::Session for Applier {
     fn may_cascade(&self, changes: &Changes) -> bool {
         changes.foreign_key_checks
             && changes.rows.first().is_some_and(|it| it.before.is_some())
-            && self.session.catalog.cascades_from(&changes.table.name)
+            && self.session.catalog().cascades_from(&changes.table.name)
     }
 
     fn execute<'a>(
@@ -195,7 +195,7 @@ impl replica::Session for Applier {
     fn foreign_keys(&mut self) -> BoxFuture<'_, Result<Vec<ForeignKey>>> {
         Box::pin(async move {
             self.session.refresh().await?;
-            let tables = self.session.catalog.tables();
+            let tables = self.session.catalog().tables();
             let keys = tables.flat_map(|stored| {
                 stored.table.foreign_keys.iter().map(|key| ForeignKey {
                     name: key.name.clone(),
@@ -215,13 +215,13 @@ impl replica::Session for Applier {
     }
 
     fn open_target(&mut self, origin: Vec<u8>) -> BoxFuture<'_, Result<Box<dyn Target>>> {
-        transfer::open_target(Arc::clone(&self.session.engine), origin)
+        transfer::open_target(Arc::clone(self.session.engine()), origin)
     }
 
     fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             self.session.refresh().await?;
-            Ok(self.session.catalog.globals.get("read_only") != Some(&true.into()))
+            Ok(self.session.catalog().globals.get("read_only") != Some(&true.into()))
         })
     }
 
@@ -251,7 +251,7 @@ impl Applier {
     async fn lock_children(&mut self, txn: &Transaction, name: &TableName) -> Result<()> {
         let (mut pending, mut locked) = (vec![name.clone()], BTreeSet::from([name.clone()]));
         while let Some(parent) = pending.pop() {
-            let children = self.session.catalog.children(&parent).map(|it| it.table.name.clone());
+            let children = self.session.catalog().children(&parent).map(|it| it.table.name.clone());
             let children = Vec::from_iter(children.filter(|it| locked.insert(it.clone())));
             self.lock_definitions(txn, &children).await?;
             pending.extend(children);
@@ -271,7 +271,9 @@ impl Applier {
             && (self.session.replay.copied.is_empty() || self.runs_cascade(changes));
         let Applier { session, writers, writers_version, .. } = self;
         session.variables.settings.foreign_key_checks = checks_keys;
-        if std::mem::replace(writers_version, session.catalog.version) != session.catalog.version {
+        if std::mem::replace(writers_version, session.catalog().version)
+            != session.catalog().version
+        {
             writers.clear();
         }
         let key = (changes.table.id, checks_keys);
@@ -284,7 +286,8 @@ impl Applier {
 
     /// Whether these changes delete a row or change a column that a cascade follows.
     fn runs_cascade(&self, Changes { table, rows, gaps, .. }: &Changes) -> bool {
-        let keys = self.session.catalog.children(&table.name).flat_map(|it| &it.table.foreign_keys);
+        let keys =
+            self.session.catalog().children(&table.name).flat_map(|it| &it.table.foreign_keys);
         let keys = keys.filter(|key| key.parent == table.name && key.changes_rows());
         let names = keys.flat_map(|key| &key.parent_columns);
         names.filter_map(|name| table.column_named(name)).any(|at| {
@@ -389,7 +392,7 @@ impl Applier {
         plan: &Plan,
         written: &[&Table],
     ) -> Result<()> {
-        let catalog = &self.session.catalog;
+        let catalog = self.session.catalog();
         cascades::check_delete(query, tokens, written)?;
         written.iter().try_for_each(|it| cascades::check_parent(catalog, it))?;
         cascades::check_reads(&self.session, query, tokens, plan)?;
@@ -480,7 +483,7 @@ impl Applier {
         self.session.database.clone_from(&query.database);
         self.session.refresh().await?;
         let name = self.session.resolve(&cursor.name()?)?;
-        self.session.catalog.table(&name).map_or(Ok(()), |_| Err(Error::table_exists(&name.name)))
+        self.session.catalog().table(&name).map_or(Ok(()), |_| Err(Error::table_exists(&name.name)))
     }
 
     async fn check_optimize(&mut self, query: &Query, names: &[Name]) -> Result<()> {

@@ -44,7 +44,8 @@ impl EmptyTable {
             format!(" AND {} <=> {value}", quote_name(&column.name))
         });
         let condition = format!("TRUE{}", String::from_iter(tests));
-        let (replica, db) = (&session.engine.replication.replica, session.engine.store.database());
+        let (replica, db) =
+            (&session.engine().replication.replica, session.engine().store.database());
         let ask = || replica::source_has_row(replica, &table.name, &condition);
         let asked = db.within(ANSWER_TIMEOUT, async {
             if ask().await? {

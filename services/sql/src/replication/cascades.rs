@@ -123,14 +123,14 @@ pub fn check_reads(
             is_computed || is_assigned(name, tokens)
         };
         let acts = |key: &ForeignKey| deletes || key.parent_columns.iter().any(may_change);
-        let changed = cascaded(&session.catalog, &table.name, acts);
+        let changed = cascaded(session.catalog(), &table.name, acts);
         let is_read = |(other, _): (&Table, bool)| {
             changed.contains(&other.name) && (other.id != table.id || has("SELECT"))
         };
         if plan.named_tables().any(is_read) || deletes && has("IGNORE") && !changed.is_empty() {
             return refuse(Some("the order of rows, since it sees its own cascades".into()));
         }
-        let tables = changed.iter().filter_map(|name| session.catalog.table(name));
+        let tables = changed.iter().filter_map(|name| session.catalog().table(name));
         let is_reached = |name: &TableName| *name == table.name || changed.contains(name);
         let is_chained = |key: &ForeignKey| {
             key.parent == table.name

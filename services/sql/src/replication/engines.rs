@@ -40,7 +40,7 @@ pub async fn check_conversion(
     if names_other_engine(changes) != Some(false) || !has_cascades(&old.table) {
         return Ok(());
     }
-    let shown = replica::source_definition(&session.engine.replication.replica, &old.table.name);
+    let shown = replica::source_definition(&session.engine().replication.replica, &old.table.name);
     let count = old.table.foreign_keys.len();
     let has_them = shown.await.is_ok_and(|text| text.matches(" FOREIGN KEY (").count() >= count);
     if has_them { Ok(()) } else { Err(ignored()) }
@@ -50,8 +50,8 @@ pub async fn check_conversion(
 /// statement only if its transaction has also written a table that keeps the rows.
 pub async fn check_rollback(session: &Session, written: &[&Table]) -> Result<()> {
     for Table { name, .. } in written {
-        let shown = replica::source_definition(&session.engine.replication.replica, name);
-        if session.catalog.table(name).is_some_and(|it| it.has_other_engine)
+        let shown = replica::source_definition(&session.engine().replication.replica, name);
+        if session.catalog().table(name).is_some_and(|it| it.has_other_engine)
             || !shown.await.is_ok_and(|text| text.contains("\n) ENGINE=InnoDB"))
         {
             return Err(Error::unsupported(format!(
@@ -73,8 +73,8 @@ pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
             format!("{message}; run COPY TABLE for it, and START REPLICA"),
         ));
     }
-    if session.catalog.table(&table.name).is_some_and(|it| !it.has_other_engine) {
-        let shown = replica::source_definition(&session.engine.replication.replica, &table.name);
+    if session.catalog().table(&table.name).is_some_and(|it| !it.has_other_engine) {
+        let shown = replica::source_definition(&session.engine().replication.replica, &table.name);
         if shown.await.is_ok_and(|text| text.contains("\n) ENGINE=BLACKHOLE")) {
             return Err(Error::unsupported(
                 "rows that the source's engine BLACKHOLE discards; leave the table out with a filter",

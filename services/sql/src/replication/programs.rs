@@ -62,7 +62,8 @@ async fn leave_out(
 ) -> Result<()> {
     // A program that exists here must not keep its old definition.
     session.refresh().await?;
-    if program_name(query).is_none_or(|it| session.catalog.programs.get(header.kind, &it).is_some())
+    if program_name(query)
+        .is_none_or(|it| session.catalog().programs.get(header.kind, &it).is_some())
     {
         let advice = "drop the program here, and the replica goes on without it";
         return Err(Error::new(error.code, format!("{}; {advice}", error.message)));
@@ -78,5 +79,5 @@ async fn leave_out(
         header.verb,
         header.kind.name()
     );
-    session.engine.replication.replica.control.note_missing(query, &error.message).await
+    session.engine().replication.replica.control.note_missing(query, &error.message).await
 }

@@ -32,7 +32,7 @@ pub async fn check(session: &mut Session, pairs: &[(Name, Name)]) -> Result<()> 
 }
 
 async fn is_on_source(session: &mut Session, name: &TableName) -> Option<bool> {
-    match replica::source_definition(&session.engine.replication.replica, name).await {
+    match replica::source_definition(&session.engine().replication.replica, name).await {
         Ok(_) => Some(true),
         Err(error) if error.code == 1146 => Some(false),
         Err(error) => {

@@ -139,7 +139,7 @@ async fn check_definition(
     (old, new): (&StoredTable, &StoredTable),
     changes: &[Change],
 ) -> Result<()> {
-    super::cascades::check_change(&session.catalog, query, (old, &new.table), changes)?;
+    super::cascades::check_change(session.catalog(), query, (old, &new.table), changes)?;
     engines::check_keys(new.has_other_engine, changes)?;
     engines::check_conversion(session, old, changes).await?;
     let converts = changes.iter().any(|it| matches!(it, Change::Convert(_)));

@@ -36,7 +36,7 @@ async fn stalled_build(
     txn.lock(&[keys[200].0.clone()], sql_store::Mode::Exclusive, sql_store::Wait::No)
         .await
         .unwrap();
-    let database = builder.engine.store.database().clone();
+    let database = builder.engine().store.database().clone();
     database.spawn(async move { run(&mut builder, statement).await })
 }
 
@@ -140,6 +140,6 @@ async fn a_session_that_has_lost_its_named_lock_cannot_write() {
     super::lost_locks::fail_over(&cluster).await;
     until(&mut waiter, "SELECT GET_LOCK('job', 0)", "1").await;
     assert_eq!(run(&mut holder, "INSERT INTO t VALUES (1)").await.unwrap_err().code, 1213);
-    assert!(holder.process.is_killed());
+    assert!(holder.process().is_killed());
     assert_eq!(run(&mut waiter, "SELECT COUNT(*) FROM t").await.unwrap(), "0");
 }

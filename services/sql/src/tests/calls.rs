@@ -24,7 +24,7 @@ async fn pair() -> (Cluster, Session, Session) {
 }
 
 fn calls(manager: &Session) -> u64 {
-    let metrics = manager.engine.context.metrics().text(1);
+    let metrics = manager.engine().context.metrics().text(1);
     let line = metrics.lines().find(|it| it.starts_with("underpin_sql_manager_calls_total"));
     line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap()
 }

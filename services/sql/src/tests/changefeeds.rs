@@ -285,7 +285,7 @@ async fn another_node_logs_the_numbered_rows_of_a_node_that_dies() {
     let locked = blocker.lock_name(&lock, Mode::Exclusive, Wait::For(Duration::from_secs(60)));
     futures_util::future::join(locked, release).await.0.unwrap();
     watcher.refresh().await.unwrap();
-    assert!(watcher.catalog.table(&name).unwrap().repeats_rows);
+    assert!(watcher.catalog().table(&name).unwrap().repeats_rows);
     cluster.stop(2);
     blocker.rollback().await;
     // This waits for the last row.
@@ -313,7 +313,7 @@ async fn the_value_of_a_new_default_is_logged_once_and_before_other_changes_of_i
     cluster.stop(2);
     writer.refresh().await.unwrap();
     let name = TableName { database: "d".into(), name: "t".into() };
-    assert!(writer.catalog.table(&name).unwrap().repeats_rows);
+    assert!(writer.catalog().table(&name).unwrap().repeats_rows);
     run(&mut writer, "UPDATE t SET n = 1 WHERE id = 299").await.unwrap();
     let records = published(&first, "t").await.concat();
     let changes = records.iter().map(|(key, it)| (key["id"].clone(), it["before"]["u"].is_null()));

@@ -51,7 +51,8 @@ async fn refused(session: &mut Session, text: &str, code: u16) {
 
 async fn promote(admin: &Session, user: &str) {
     let change = UserChange { administrator: Some(true), ..UserChange::default() };
-    let changed = admin.engine.context.users().change(admin.access.caller().unwrap(), user, change);
+    let changed =
+        admin.engine().context.users().change(admin.access().caller().unwrap(), user, change);
     changed.await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
 }
@@ -83,7 +84,7 @@ async fn a_named_definer_lends_only_its_privileges_of_sql() {
     }
     ok(&mut boss, &format!("{AS_ADMIN} PROCEDURE fill() INSERT INTO t VALUES (1)")).await;
     ok(&mut admin, "CREATE PROCEDURE hire() CREATE USER other").await;
-    let clerk = &mut login(&boss.engine, "clerk").await;
+    let clerk = &mut login(boss.engine(), "clerk").await;
     ok(clerk, "CALL fill(); CALL hire()").await;
     assert_eq!(ok(&mut boss, "SELECT n FROM t").await, "1");
 }
@@ -174,7 +175,7 @@ async fn a_view_lends_its_functions_no_more_than_its_author_has() {
 #[tokio::test(start_paused = true)]
 async fn an_event_keeps_its_authors_until_it_gets_another_body() {
     let (_cluster, admin, boss) = start().await;
-    let (engine, mut users) = (Arc::clone(&admin.engine), [admin, boss]);
+    let (engine, mut users) = (Arc::clone(admin.engine()), [admin, boss]);
     let create = format!("{AS_ADMIN} EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO {SEND}");
     for (by_boss, text, code) in [
         (true, create, Some(1142)),
@@ -185,7 +186,7 @@ async fn an_event_keeps_its_authors_until_it_gets_another_body() {
         ok(&mut users[usize::from(by_boss)], &text).await;
         let scheduler = &mut session(&engine).await;
         let name = TableName { database: "d".into(), name: "e".into() };
-        let event = Arc::clone(scheduler.catalog.programs.get(Kind::Event, &name).unwrap());
+        let event = Arc::clone(scheduler.catalog().programs.get(Kind::Event, &name).unwrap());
         assert_eq!(run_event(scheduler, &event).await.err().map(|it| it.code), code, "{text}");
     }
 }
@@ -196,13 +197,13 @@ async fn whoever_chooses_a_source_is_the_author_of_what_comes_from_it() {
     let choose = "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'";
     ok(&mut boss, choose).await;
     ok(&mut admin, "CHANGE REPLICATION SOURCE TO SOURCE_USER = 'reader'").await;
-    let applier = &mut Session::for_replication(Arc::clone(&admin.engine)).await.unwrap();
+    let applier = &mut Session::for_replication(Arc::clone(admin.engine())).await.unwrap();
     ok(applier, &format!("{AS_ADMIN} PROCEDURE d.p() {TAKE_OVER}")).await;
     refused(applier, SEND, 1142).await;
     refused(&mut boss, "CALL p()", 1227).await;
 
     ok(&mut admin, choose).await;
-    let applier = &mut Session::for_replication(Arc::clone(&admin.engine)).await.unwrap();
+    let applier = &mut Session::for_replication(Arc::clone(admin.engine())).await.unwrap();
     ok(applier, &format!("{AS_ADMIN} PROCEDURE d.q() {SEND}")).await;
     ok(&mut boss, "CALL q()").await;
 }

@@ -91,7 +91,7 @@ async fn a_session_that_has_lost_its_locks_is_closed_at_any_statement() {
         run(&mut holder, lock).await.unwrap();
         fail_over(&cluster).await;
         assert_eq!(run(&mut holder, next).await.map_err(|it| it.code), Err(1213), "{next}");
-        assert!(holder.process.is_killed());
+        assert!(holder.process().is_killed());
     }
 }
 
@@ -107,7 +107,7 @@ async fn a_commit_that_reaches_no_manager_is_reported_as_a_rollback() {
     ] {
         let (cluster, mut client, _) = pair().await;
         run(&mut client, work).await.unwrap();
-        client.engine.store.stop();
+        client.engine().store.stop();
         cluster.stop(1);
         assert_eq!(run(&mut client, ending).await.map_err(|it| it.code), Err(code), "{ending}");
         if ending == "COMMIT" {

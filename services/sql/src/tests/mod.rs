@@ -37,8 +37,14 @@ fn engine(cluster: &Cluster, node: u64) -> Arc<Engine> {
 
 /// A session in the database `d`.
 async fn session(engine: &Arc<Engine>) -> Session {
-    let mut session = Session::internal(Arc::clone(engine)).await.unwrap();
+    let mut session = plain_session(engine).await;
     session.keep_templates();
+    session
+}
+
+/// The same without templates.
+async fn plain_session(engine: &Arc<Engine>) -> Session {
+    let mut session = Session::internal(Arc::clone(engine)).await.unwrap();
     run(&mut session, "CREATE DATABASE IF NOT EXISTS d; USE d").await.unwrap();
     session
 }

@@ -132,13 +132,13 @@ async fn every_page_of_a_table_is_checked_with_every_kind_of_index() {
     edit.put_table(stored).unwrap();
     // Holding the lock of the repair keeps the index outdated.
     let (mode, wait) = (sql_store::Mode::Exclusive, sql_store::Wait::No);
-    let _repair = session.store.lock_name(b"index repair", mode, wait).await.unwrap();
+    let _repair = session.store().lock_name(b"index repair", mode, wait).await.unwrap();
     edit.commit().await.unwrap();
     let expected = ["a", "b", "c"].map(|key| {
         format!("'{key}' has 21 rows without a parent in `d`.`p`, for example where `n` = 100")
     });
     assert_eq!(warnings(session, "t").await, expected);
-    let parent = &session.catalog.table(&name).unwrap().table;
+    let parent = &session.catalog().table(&name).unwrap().table;
     assert!(parent.indexes.iter().any(|it| !sql_query::revision::is_readable(parent, it)));
 }
 
@@ -152,7 +152,7 @@ async fn concurrent_writes_cause_no_warning() {
         fill("t", "i, i", 1_500),
     ))
     .await;
-    let mut writer = session(&checker.engine).await;
+    let mut writer = session(checker.engine()).await;
     let mut check = std::pin::pin!(warnings(checker, "t"));
     let mut writes = 0;
     // Whenever the check waits, a parent of each page gets another key.
@@ -173,8 +173,8 @@ async fn a_kill_stops_the_search_before_its_end() {
     run(session, &fill("item", "i, i", 3_000)).await.unwrap();
     let name = TableName { database: "d".into(), name: "item".into() };
     let table = Arc::clone(&session.base_table(&name).unwrap().table);
-    let txn = session.store.begin(sql_store::Isolation::RepeatableRead);
-    session.process.kill(true);
+    let txn = session.store().begin(sql_store::Isolation::RepeatableRead);
+    session.process().kill(true);
     let (context, keys) = (&mut sql_types::Context::default(), [&table.foreign_keys[0]]);
     let environment = Environment { session, transaction: &txn, context };
     let found = find_orphans(environment, &table, &keys).await;
@@ -187,9 +187,9 @@ async fn a_user_learns_nothing_about_a_parent_that_it_may_not_read() {
     let (cluster, admin) = &mut unchecked(&format!("{SHOP}; {rows}")).await;
     cluster.users().add("clerk", "secret", &["sql:select:d.item"]);
     cluster.users().add("auditor", "secret", &["sql:select:d.item", "sql:select:d.shop"]);
-    let auditor = &mut login(&admin.engine, "auditor").await;
+    let auditor = &mut login(admin.engine(), "auditor").await;
     assert!(warnings(auditor, "item").await[0].starts_with("'k' has 1 row"));
-    let clerk = &mut login(&admin.engine, "clerk").await;
+    let clerk = &mut login(admin.engine(), "clerk").await;
     for change in ["DO 0", "INSERT INTO shop VALUES (3, 7)", "DROP TABLE shop"] {
         run(admin, change).await.unwrap();
         let expected = "'k' was not checked, because that needs SELECT on `d`.`shop`";

@@ -77,9 +77,9 @@ async fn an_update_with_a_correlated_sum_reads_each_row_once() {
 
 /// The answer to a query, and the rows that it has read.
 async fn measured(session: &mut Session, query: &str) -> (String, u64) {
-    let before = session.engine.statistics.rows_examined.get();
+    let before = session.engine().statistics.rows_examined.get();
     let answer = run(session, query).await.unwrap();
-    (answer, session.engine.statistics.rows_examined.get() - before)
+    (answer, session.engine().statistics.rows_examined.get() - before)
 }
 
 const NUMBERS: &str = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1000)";

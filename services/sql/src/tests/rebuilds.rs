@@ -91,7 +91,9 @@ async fn writer(engine: Arc<Engine>, mut random: Random, stop: Arc<AtomicBool>) 
         let [t, w] = ["t", "w"].map(|table| statements.join(";").replace('#', table));
         let end = if random.chance(1, 8) { "ROLLBACK" } else { "COMMIT" };
         match run(&mut session, &format!("BEGIN; {t}; {w}; {end}")).await {
-            Ok(_) => count += u32::from(session.catalog.table(&name()).unwrap().rebuild.is_some()),
+            Ok(_) => {
+                count += u32::from(session.catalog().table(&name()).unwrap().rebuild.is_some())
+            }
             Err(error) => assert!(matches!(error.code, 1213 | 1297), "{t}: {error}"),
         }
         run(&mut session, "ROLLBACK").await.unwrap();
@@ -185,13 +187,13 @@ async fn stalled(
     writer: &mut Session,
     statement: String,
 ) -> handle::Task<Result<String>> {
-    let (mut client, mut observer) = (session(engine).await, session(&writer.engine).await);
+    let (mut client, mut observer) = (session(engine).await, session(writer.engine()).await);
     // The rebuild gets the next table id, and begins by locking its progress.
-    let gate = writer.engine.store.begin(Isolation::ReadCommitted);
+    let gate = writer.engine().store.begin(Isolation::ReadCommitted);
     let id = TableId(gate.next_ids(b"catalog: table ids", 1).await.unwrap() + 1);
     gate.lock(&[progress_key(id)], Mode::Exclusive, Wait::No).await.unwrap();
     let task = engine.store.database().spawn(async move { run(&mut client, &statement).await });
-    while stored(&writer.engine).await.rebuild.is_none() {
+    while stored(writer.engine()).await.rebuild.is_none() {
         sleep(Duration::from_millis(10)).await;
     }
     run(writer, "BEGIN; DELETE FROM t WHERE id = 0").await.unwrap();

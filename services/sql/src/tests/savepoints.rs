@@ -79,7 +79,7 @@ async fn a_waiting_change_gets_a_released_table_and_no_other() {
     run(&mut reader, READ).await.unwrap();
     let mut changes = Vec::new();
     for change in ["DROP TABLE a", "ALTER TABLE b ADD w INT DEFAULT 5"] {
-        let mut session = session(&other.engine).await;
+        let mut session = session(other.engine()).await;
         changes.push(tokio::spawn(async move { run(&mut session, change).await }));
     }
     sleep(Duration::from_secs(5)).await;

@@ -1,6 +1,6 @@
 //! Texts that differ only in their literals share a tree and a plan, and nobody can tell.
 
-use super::{engine, run, session};
+use super::{engine, plain_session, run, session};
 use kit::testing::Cluster;
 use sql_engine::execution;
 use sql_engine::results::Collected;
@@ -41,7 +41,7 @@ async fn observe(session: &mut Session, text: &str) -> String {
 /// How many statements were parsed and planned, and how many rows were read, for a text.
 async fn cost(session: &mut Session, text: &str) -> [u64; 3] {
     let counts = |session: &Session| {
-        let all = &session.engine.statistics;
+        let all = &session.engine().statistics;
         [all.parses.get(), all.plans.get(), all.rows_examined.get()]
     };
     let before = counts(session);
@@ -54,8 +54,7 @@ async fn cost(session: &mut Session, text: &str) -> [u64; 3] {
 async fn compare(settings: &str, statements: &[&str]) {
     let (one, other) = (Cluster::new(1), Cluster::new(1));
     let (kept, plain) =
-        (&mut session(&engine(&one, 1)).await, &mut session(&engine(&other, 1)).await);
-    plain.plans.templates = None;
+        (&mut session(&engine(&one, 1)).await, &mut plain_session(&engine(&other, 1)).await);
     for ty in TYPES {
         let key = if ty == "JSON" { "" } else { ", KEY (c)" };
         let table = format!(
@@ -71,7 +70,7 @@ async fn compare(settings: &str, statements: &[&str]) {
             }
         }
     }
-    let plans = |session: &Session| session.engine.statistics.plans.get();
+    let plans = |session: &Session| session.engine().statistics.plans.get();
     assert!(plans(kept) < plans(plain), "no plan was used twice");
 }
 
@@ -176,8 +175,7 @@ async fn a_plan_ends_with_the_definitions_and_settings_that_it_was_made_for() {
 async fn a_skewed_literal_reads_as_few_rows_as_with_a_plan_of_its_own() {
     let cluster = Cluster::new(1);
     let engine = engine(&cluster, 1);
-    let (kept, plain) = (&mut session(&engine).await, &mut session(&engine).await);
-    plain.plans.templates = None;
+    let (kept, plain) = (&mut session(&engine).await, &mut plain_session(&engine).await);
     let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, c INT, KEY (a), KEY (b));
         INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 1000)
         SELECT i + k, IF(i < 990, 0, i + k), IF(i > 9, 0, i + k + 1), i

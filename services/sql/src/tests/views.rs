@@ -15,7 +15,7 @@ async fn store_unexpanded(session: &mut Session, name: &str, columns: &[&str], q
         "default_database":"d","columns":{columns:?},"definer":null,"materialized":false,
         "checks_writes":false}},"definer":"root","created_micros":0}}}}"#
     );
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let (engine, txn) = (session.engine(), session.store().begin(Isolation::ReadCommitted));
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await.unwrap();
     edit.put(stored::decode(&[b"\x01", record.as_bytes()].concat()).unwrap()).unwrap();
     edit.commit().await.unwrap();

@@ -39,7 +39,7 @@ pub async fn copy(session: &mut Session, copier: &mut Copier<'_>) -> Result<List
 /// Returns the warnings.
 async fn create(session: &mut Session, account: &Account, origin: &str) -> Result<Vec<String>> {
     let find = |session: &Session| {
-        let directory = session.engine.users.read();
+        let directory = session.engine().users.read();
         let found = directory.find(&account.name, &account.host)?;
         Some((found.user.name.clone(), found.has(origin) && found.named_host == account.host))
     };
@@ -94,7 +94,7 @@ async fn grant(
     }
     if !defaults.is_empty() {
         // An earlier import may have given it others.
-        let directory = session.engine.users.read();
+        let directory = session.engine().users.read();
         let own = directory.find(&account.name, &account.host);
         let earlier = own.map(|it| directory.roles(&it.default_roles)).unwrap_or_default();
         defaults.extend(earlier.iter().map(|role| role.quoted()));

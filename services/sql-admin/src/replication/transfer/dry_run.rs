@@ -32,7 +32,7 @@ pub fn failing_views(
     session: &mut Session,
     definitions: &[(&TableName, &[u8], SqlMode)],
 ) -> BTreeMap<TableName, Error> {
-    let (cx, mut catalog) = (session.new_context(), Catalog::clone(&session.catalog));
+    let (cx, mut catalog) = (session.new_context(), Catalog::clone(session.catalog()));
     let (mut views, mut functions) = (Vec::new(), Vec::new());
     for &(name, text, mode) in definitions {
         match syntax::parse(text, mode) {

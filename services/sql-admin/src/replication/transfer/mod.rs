@@ -53,9 +53,9 @@ pub(crate) async fn run(
     step: &Transfer,
     sink: &mut dyn ResultSink,
 ) -> Result<Done> {
-    session.access.require_on_server(&access::ADMIN)?;
+    session.access().require_on_server(&access::ADMIN)?;
     session.transactions.commit().await?;
-    let process = Arc::clone(&session.process);
+    let process = Arc::clone(session.process());
     let listing = process.interruptible(Box::pin(perform(session, cx, step))).await??;
     listing.send(session, sink).await
 }
@@ -68,16 +68,16 @@ pub fn open_target(
     Box::pin(async move {
         let mut session = Session::for_replication(engine).await?;
         session.replay.origin = Some(origin);
-        Ok(Box::new(Worker { process: Arc::clone(&session.process), session }) as Box<dyn Target>)
+        Ok(Box::new(Worker { process: Arc::clone(session.process()), session }) as Box<dyn Target>)
     })
 }
 
 async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Result<Listing> {
-    let (engine, process) = (Arc::clone(&session.engine), Arc::clone(&session.process));
+    let (engine, process) = (Arc::clone(session.engine()), Arc::clone(session.process()));
     let replica = &*engine.replication.replica;
     let worker =
         &mut Worker { session: Session::for_replication(Arc::clone(&engine)).await?, process };
-    worker.session.access.limit_to(&session.access.authors());
+    worker.session.limit_to(&session.access().authors());
     Ok(match transfer {
         Transfer::Check => {
             let found = Copier::connect(replica, false).await?.findings(worker).await?.into_iter();
@@ -148,7 +148,7 @@ impl Target for Worker {
             if origin.is_some() {
                 run_with(session, b"BEGIN", &[]).await?;
             }
-            let defined = Arc::clone(&session.catalog.base_table(name)?.table);
+            let defined = Arc::clone(&session.catalog().base_table(name)?.table);
             // The statement sees the stored generated columns as ordinary ones.
             let (mut table, mut has_stored) = (Table::clone(&defined), false);
             for column in &mut table.columns {
@@ -160,7 +160,8 @@ impl Target for Worker {
             (session.tables.overlay, session.tables.is_filling) = (None, false);
             result?;
             let version = |it: &Table| (it.id, it.next_column_id, it.next_index_id);
-            if has_stored && version(&session.catalog.base_table(name)?.table) != version(&defined)
+            if has_stored
+                && version(&session.catalog().base_table(name)?.table) != version(&defined)
             {
                 return Err(Error::new(1412, "the table was altered while it was copied"));
             }
@@ -219,7 +220,7 @@ impl Target for Worker {
     }
 
     fn catalog_generation(&mut self) -> BoxFuture<'_, Result<u64>> {
-        Box::pin(async move { Ok(self.session.engine.newest_catalog().await?.generation) })
+        Box::pin(async move { Ok(self.session.engine().newest_catalog().await?.generation) })
     }
 
     fn inspect_rules(&mut self, definition: &[u8]) -> Result<BTreeSet<String>> {

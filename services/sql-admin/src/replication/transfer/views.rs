@@ -52,7 +52,7 @@ pub(super) async fn differences(
     shown: &str,
 ) -> Result<ViewFindings> {
     let failed = |why: String| Ok(ViewFindings { error: Some(why), ..ViewFindings::default() });
-    let Some(Object::View(stored)) = worker.session.catalog.objects.get(name) else {
+    let Some(Object::View(stored)) = worker.session.catalog().objects.get(name) else {
         return failed("it has been dropped here".into());
     };
     let ours = Arc::clone(&stored.view);
@@ -164,7 +164,7 @@ fn session_part(
     let casts =
         |it: &BoundCall| it.name == "cast" && it.arguments.iter().skip(1).any(|it| it.ty.is_text());
     Some(String::from(match () {
-        () if used.any(|it| !session.catalog.objects.contains_key(&it.1)) => {
+        () if used.any(|it| !session.catalog().objects.contains_key(&it.1)) => {
             "the server's own tables"
         }
         () if calls.iter().any(|it| matches!(&*it.name, "database" | "schema")) => "DATABASE()",

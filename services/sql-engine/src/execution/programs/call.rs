@@ -35,10 +35,10 @@ pub async fn run(
     session.transactions.begin_parts();
     let passed = pass_arguments(session, cx, (call, values), routine, &mut frame).await;
     let placeholders = session.transactions.end_parts(passed).await?;
-    session.engine.statistics.program_runs[Kind::Procedure as usize].add(1);
+    session.engine().statistics.program_runs[Kind::Procedure as usize].add(1);
     cx.strict = is_strict;
     // A procedure that a trigger or a function calls is a part of that statement.
-    let process = (!session.programs.is_running()).then(|| Arc::clone(&session.process));
+    let process = (!session.programs.is_running()).then(|| Arc::clone(session.process()));
     let mut entered = Entered::new(session, (&program, frame), user, None);
     let result = {
         let body = std::pin::pin!(interpreter::run(&mut entered, cx, sink));
@@ -105,13 +105,13 @@ pub fn assign_outputs(
 /// A program that runs has a recent catalog, and asks for a newer one only if it has to.
 async fn find(session: &mut Session, call: &Call) -> Result<Arc<StoredProgram>> {
     let name = session.resolve(&call.name)?;
-    let known = session.catalog.programs.get(Kind::Procedure, &name);
+    let known = session.catalog().programs.get(Kind::Procedure, &name);
     if known.is_none() || !session.programs.is_running() {
         session.refresh().await?;
     }
-    let found = session.catalog.programs.get(Kind::Procedure, &name);
+    let found = session.catalog().programs.get(Kind::Procedure, &name);
     let definer = found.and_then(|it| it.owner(&access::EXECUTE));
-    session.access.require_routine(&access::EXECUTE, (Kind::Procedure.name(), &name), definer)?;
+    session.access().require_routine(&access::EXECUTE, (Kind::Procedure.name(), &name), definer)?;
     found.cloned().ok_or_else(|| programs::missing(Kind::Procedure, &name))
 }
 
@@ -148,7 +148,7 @@ fn check_arguments(
             && path.len() > 1
             && let Some(table) = session.programs.stack.last().and_then(|it| it.table())
         {
-            session.access.require(&access::UPDATE, &table)?;
+            session.access().require(&access::UPDATE, &table)?;
         }
     }
     Ok(())

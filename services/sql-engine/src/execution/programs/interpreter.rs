@@ -112,7 +112,7 @@ async fn follow(
 async fn pause(session: &mut Session) -> Result<()> {
     tokio::task::coop::consume_budget().await;
     sql_types::work::spend(INSTRUCTION_WORK)?;
-    session.process.check()
+    session.process().check()
 }
 
 fn keeps_area(instruction: &Instruction) -> bool {

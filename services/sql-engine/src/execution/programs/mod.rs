@@ -40,15 +40,15 @@ pub fn run_event<'a>(
     event: &'a Arc<StoredProgram>,
 ) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move {
-        let (request, started) = (session.memory.request(), tokio::time::Instant::now());
+        let (request, started) = (session.memory().request(), tokio::time::Instant::now());
         let (cx, text) = (session.new_context(), event.body.as_bytes());
         let text = crate::redaction::masked(&text[..text.len().min(crate::process::TEXT_MAX)]);
-        session.process.attach(&request);
-        session.process.begin(Some(&text), Some(&event.name.database));
+        session.process().attach(&request);
+        session.process().begin(Some(&text), Some(&event.name.database));
         let run = async {
             let (user, frame) = (definer(session, event)?, frame(session, event)?);
             user.require_database(&crate::access::EVENT, &event.name.database)?;
-            user.statement_time_max().into_iter().for_each(|time| session.process.limit(time));
+            user.statement_time_max().into_iter().for_each(|time| session.process().limit(time));
             let mut entered = Entered::new(session, (event, frame), Some(user), None);
             interpreter::run(&mut entered, &cx, &mut Collected::discarding())
                 .await
@@ -110,11 +110,12 @@ fn compile(stored: &Arc<StoredProgram>) -> Result<Compiled> {
 
 /// The privileges of a program's definer. A definer who runs it keeps the roles that are active.
 fn definer(session: &Session, program: &StoredProgram) -> Result<Access> {
-    let found = session.access.of_definer(&program.definer);
+    let found = session.access().of_definer(&program.definer);
     let mut user = found.ok_or_else(|| program.definer.missing())?;
     user.limit_to(&program.authors);
-    if user.account_name() == session.access.account_name() && session.access.caller().is_some() {
-        user.set_roles(session.access.roles().clone());
+    if user.account_name() == session.access().account_name() && session.access().caller().is_some()
+    {
+        user.set_roles(session.access().roles().clone());
     }
     Ok(user)
 }
@@ -129,7 +130,9 @@ fn routine_user(
     if program.routine().is_none_or(|it| it.runs_as_invoker) {
         let mut authors = program.authors.clone();
         authors.extend(call.iter().flat_map(|it| &it.authors).cloned());
-        return Ok(session.access.of_invoker(call.and_then(|it| it.invoker.as_deref()), &authors));
+        return Ok(session
+            .access()
+            .of_invoker(call.and_then(|it| it.invoker.as_deref()), &authors));
     }
     let user = definer(session, program)?;
     if program.owner(&crate::access::EXECUTE).is_none() {
@@ -212,7 +215,7 @@ async fn end_result(
 ) -> Result<()> {
     let warnings = session.diagnostics.reported;
     if sink.end_result(is_whole, warnings)? {
-        session.process.interruptible(sink.flush()).await??;
+        session.process().interruptible(sink.flush()).await??;
     }
     Ok(())
 }

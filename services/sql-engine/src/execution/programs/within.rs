@@ -47,7 +47,7 @@ impl sql_query::Programs for Session {
             let (timing, event) = program.trigger().map(|it| (it.timing, it.event))?;
             Some(Trigger { program: Arc::<StoredProgram>::clone(program), timing, event })
         };
-        self.catalog.programs.triggers_of(&table.name).iter().filter_map(describe).collect()
+        self.catalog().programs.triggers_of(&table.name).iter().filter_map(describe).collect()
     }
 
     fn call_function<'a>(
@@ -62,7 +62,7 @@ impl sql_query::Programs for Session {
             let user = super::routine_user(self, &program, Some(call))?;
             let mut frame = super::frame(self, &program)?;
             arguments.into_iter().enumerate().try_for_each(|(at, value)| frame.put(at, value))?;
-            self.engine.statistics.program_runs[Kind::Function as usize].add(1);
+            self.engine().statistics.program_runs[Kind::Function as usize].add(1);
             let mut entered = Entered::new(self, (&program, frame), user, Some(transaction));
             let result = interpreter::run(&mut entered, cx, &mut Collected::default()).await;
             super::pass_conditions(entered.session, cx, result.is_err());
@@ -91,7 +91,7 @@ impl sql_query::Programs for Session {
                 }
             }
             let columns = fill_fields(&mut frame, rows)?;
-            self.engine.statistics.program_runs[Kind::Trigger as usize].add(1);
+            self.engine().statistics.program_runs[Kind::Trigger as usize].add(1);
             let mut entered = Entered::new(self, (&program, frame), Some(user), Some(transaction));
             entered.session.programs.tables_in_use.push(rows.table.id);
             // As in MySQL, the warnings of a trigger that succeeds are dropped.

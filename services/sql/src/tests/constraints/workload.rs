@@ -181,7 +181,7 @@ impl Answer {
 }
 
 async fn run_script(at: usize, session: &mut Session, script: Vec<String>) -> Vec<Answer> {
-    let (db, mut answers) = (session.engine.store.database().clone(), Vec::new());
+    let (db, mut answers) = (session.engine().store.database().clone(), Vec::new());
     let mut script = script.into_iter();
     while let Some(statement) = script.next() {
         db.sleep(Duration::ZERO).await;
