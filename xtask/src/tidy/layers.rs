@@ -4,13 +4,16 @@
 use super::{Problem, Source};
 
 /// A folder whose modules are layers.
-struct Layered {
+struct Layered<'a> {
     root: &'static str,
     /// How the folder's files name it, up to a module's name.
     prefix: &'static str,
     /// Lowest first. The folder's own `lib.rs` or `mod.rs` joins them all.
-    layers: &'static [&'static str],
+    layers: &'a [&'a str],
 }
+
+/// The layers are in the first column of the table at the top of the folder's own file.
+const AS_DOCUMENTED: &[&str] = &[];
 
 /// A crate's folder, a name, and the words of which a file's path must have one to use that name.
 const CONFINED: &[(&str, &str, &[&str])] = &[
@@ -102,69 +105,16 @@ const FOLDERS: &[Layered] = &[
             "open",
         ],
     },
-    Layered {
-        root: "services/sql-store/src/",
-        prefix: "crate::",
-        layers: &[
-            "types",
-            "options",
-            "signal",
-            "range_set",
-            "layout",
-            "spill",
-            "lock",
-            "message",
-            "staging",
-            "manager",
-            "client",
-            "restore",
-        ],
-    },
+    Layered { root: "services/sql-store/src/", prefix: "crate::", layers: AS_DOCUMENTED },
     Layered {
         root: "services/sql-store/src/manager/",
         prefix: "crate::manager::",
-        layers: &[
-            "locks",
-            "core",
-            "metrics",
-            "tenure",
-            "inherited",
-            "outcomes",
-            "fences",
-            "stored_rows",
-            "steps",
-            "driver",
-            "writer",
-            "journal",
-            "applier",
-            "collector",
-            "errands",
-            "queue_watch",
-            "takeover",
-            "model",
-        ],
+        layers: AS_DOCUMENTED,
     },
     Layered {
         root: "services/sql-store/src/manager/core/",
         prefix: "crate::manager::core::",
-        layers: &[
-            "settings",
-            "counters",
-            "roster",
-            "redo",
-            "records",
-            "interface",
-            "calls",
-            "lease",
-            "state",
-            "applier",
-            "horizon",
-            "expiry",
-            "head",
-            "gathering",
-            "journal",
-            "requests",
-        ],
+        layers: AS_DOCUMENTED,
     },
     Layered {
         root: "services/replication/src/",
@@ -174,20 +124,7 @@ const FOLDERS: &[Layered] = &[
     Layered {
         root: "services/replication/src/replica/",
         prefix: "crate::replica::",
-        layers: &[
-            "sql_text",
-            "client",
-            "store",
-            "receive",
-            "import",
-            "apply",
-            "check",
-            "failover",
-            "forwarding",
-            "password",
-            "preflight",
-            "supervisor",
-        ],
+        layers: AS_DOCUMENTED,
     },
     Layered {
         root: "services/sql-query/src/",
@@ -219,47 +156,7 @@ const FOLDERS: &[Layered] = &[
             "partition",
         ],
     },
-    Layered {
-        root: "services/sql-engine/src/",
-        prefix: "crate::",
-        layers: &[
-            "settings",
-            "util",
-            "text",
-            "users",
-            "access",
-            "restore",
-            "commands",
-            "statistics",
-            "redaction",
-            "process",
-            "incidents",
-            "purge",
-            "digests",
-            "syntax",
-            "catalog",
-            "schema",
-            "scratch",
-            "results",
-            "variables",
-            "engine",
-            "session",
-            "topic_tables",
-            "binlog",
-            "builtins",
-            "listing",
-            "environment",
-            "planned",
-            "forward",
-            "query",
-            "checksum",
-            "load",
-            "statements",
-            "execution",
-            "wire",
-            "http",
-        ],
-    },
+    Layered { root: "services/sql-engine/src/", prefix: "crate::", layers: AS_DOCUMENTED },
 ];
 
 /// Checks every file below these folders, except for its tests.
@@ -269,7 +166,9 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
         for folder in FOLDERS {
             let path = source.path.strip_prefix(folder.root);
             if let Some(path) = path.filter(|path| !["lib.rs", "mod.rs"].contains(path)) {
-                folder.check(source, path, &mut problems);
+                let documented = folder.documented(sources);
+                let layers = if folder.layers.is_empty() { &documented[..] } else { folder.layers };
+                Layered { layers, ..*folder }.check(source, path, &mut problems);
             }
         }
         for (root, name, words) in CONFINED {
@@ -284,11 +183,20 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
     problems
 }
 
-impl Layered {
+impl Layered<'_> {
+    fn documented<'a>(&self, sources: &'a [Source]) -> Vec<&'a str> {
+        let is_own =
+            |it: &&Source| matches!(it.path.strip_prefix(self.root), Some("lib.rs" | "mod.rs"));
+        let lines = sources.iter().filter(is_own).flat_map(|it| it.text.lines());
+        let cells = lines.filter_map(|line| line.strip_prefix("//! | ")?.split('|').next());
+        cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+    }
+
     fn check(&self, source: &Source, path: &str, problems: &mut Vec<Problem>) {
         let module = path.split(['/', '.']).next().unwrap_or_default();
         let Some(layer) = self.layers.iter().position(|layer| *layer == module) else {
-            let message = "move it into one of the layers in xtask/src/tidy/layers.rs, or add its module there";
+            let message =
+                "move it into a layer, or list its module where xtask/src/tidy/layers.rs says";
             return problems.push(Problem::in_file(&source.path, message));
         };
         // In a layer's topmost file, `super` is the folder itself.
@@ -344,7 +252,11 @@ mod tests {
     use super::*;
 
     fn messages(path: &str, text: &str) -> Vec<String> {
-        check(&[Source::new(path, text)]).into_iter().map(|problem| problem.message).collect()
+        let table =
+            "//! | `access`, `syntax` | |\n//! | `session`, `forward`, `query`, `execution` | |";
+        let sources =
+            [Source::new(path, text), Source::new("services/sql-engine/src/lib.rs", table)];
+        check(&sources).into_iter().map(|problem| problem.message).collect()
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 pub mod architecture;
 pub mod arrows;
+pub mod cycles;
 pub mod dependencies;
 pub mod layers;
 pub mod leftovers;
@@ -13,60 +14,15 @@ pub mod links;
 pub mod machine;
 pub mod manifest;
 pub mod markdown;
+mod modules;
+mod problem;
 pub mod purity;
 pub mod sizes;
 pub mod test_binaries;
 
+pub use problem::{Problem, Source, has};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// A rule that the repository breaks: where, and what to do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
-    /// A file, with its line where there is one.
-    pub place: String,
-    /// What is wrong and what to do about it.
-    pub message: String,
-}
-
-impl Problem {
-    /// A problem in a file as a whole.
-    pub fn in_file(path: &str, message: impl Into<String>) -> Problem {
-        Problem { place: path.to_string(), message: message.into() }
-    }
-
-    /// A problem in one line, counted from 1.
-    pub fn in_line(path: &str, line: usize, message: impl Into<String>) -> Problem {
-        Problem { place: format!("{path}:{line}"), message: message.into() }
-    }
-}
-
-impl std::fmt::Display for Problem {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}", self.place, self.message)
-    }
-}
-
-/// A text file of the repository, with its path from the root.
-#[derive(Clone, Debug)]
-pub struct Source {
-    /// From the root, with `/`.
-    pub path: String,
-    /// Its text.
-    pub text: String,
-}
-
-impl Source {
-    /// A file that a test makes up.
-    pub fn new(path: &str, text: &str) -> Source {
-        Source { path: path.to_string(), text: text.to_string() }
-    }
-
-    /// Whether it is Rust.
-    pub fn is_rust(&self) -> bool {
-        self.path.ends_with(".rs")
-    }
-}
 
 /// All files of the repository: what git tracks, and what is new and not ignored.
 pub struct Repository {
@@ -115,14 +71,6 @@ impl Repository {
     }
 }
 
-/// Whether `paths` hold the file or folder `path`.
-pub fn has(paths: &[String], path: &str) -> bool {
-    let path = path.trim_end_matches('/');
-    paths.iter().any(|known| {
-        known.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    })
-}
-
 /// A file's text; `None` if it is not text.
 fn read(root: &Path, path: &str) -> Option<Source> {
     let text = String::from_utf8(std::fs::read(root.join(path)).ok()?).ok()?;
@@ -144,6 +92,7 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     problems.extend(links::check(sources, &repository.paths));
     problems.extend(leftovers::check(sources));
     problems.extend(layers::check(sources));
+    problems.extend(cycles::check(sources, repository.text(cycles::LIST)));
     problems.extend(machine::check(sources));
     problems.extend(purity::check(sources));
     problems.extend(test_binaries::check(&repository.paths));
