@@ -1,7 +1,6 @@
 //! SHOW and DESCRIBE. Most of them pick columns from the rows of `information_schema`.
 
-use super::show_accounts;
-use super::show_programs;
+use super::{show_accounts, show_programs};
 use crate::information_schema::{self, definitions, server, status};
 use sql_ddl::table_definition::create_table;
 use sql_ddl::view_columns::expanded_view;
@@ -10,15 +9,13 @@ use sql_engine::binlog::gtids;
 use sql_engine::builtins::variables;
 use sql_engine::catalog::{Object, StoredTable, StoredView, wrong_kind};
 use sql_engine::listing::{LISTING, Listing, Row, row};
-use sql_engine::query;
 use sql_engine::results::{Done, ResultSink};
-use sql_engine::schema::empty_table;
-use sql_engine::schema::system_tables;
+use sql_engine::schema::{empty_table, system_tables};
 use sql_engine::session::Session;
 use sql_engine::syntax::cursor::{Name, check_length};
 use sql_engine::syntax::program::Kind;
 use sql_engine::syntax::show::{Filter, Show, Subject};
-use sql_engine::topic_tables;
+use sql_engine::{query, topic_tables};
 use sql_query::{VariableScope, restate_view};
 use sql_types::{Collation, Context, Result, Value};
 use std::sync::Arc;

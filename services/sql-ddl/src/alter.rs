@@ -19,14 +19,13 @@ use super::{
 };
 use crate::table_definition;
 use crate::table_definition::draft::check_name;
-use sql_engine::access;
 use sql_engine::binlog::generated;
 use sql_engine::catalog::stored::{Alteration, Key, Record, RowWork};
 use sql_engine::catalog::{Catalog, Object, StoredTable, StoredView};
-use sql_engine::schema;
 use sql_engine::syntax::change::{Change, Requirement};
 use sql_engine::syntax::cursor::Name;
 use sql_engine::syntax::table::partition::PartitionChange;
+use sql_engine::{access, schema};
 use sql_query::schema::{Column, ColumnDefault, Index, IndexId, Table, TableName};
 use sql_query::{Outcome, layout, store_error};
 use sql_store::{Direction, View};

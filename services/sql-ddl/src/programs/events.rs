@@ -4,10 +4,9 @@ use crate::operation::Operation;
 use sql_engine::catalog::Edit;
 use sql_engine::catalog::programs::{self, Detail, Event, Interval, Schedule, StoredProgram};
 use sql_engine::catalog::stored::{Key, Record};
-use sql_engine::schema;
 use sql_engine::syntax::program::event::{EventClauses, ScheduleSpec, Status};
 use sql_engine::syntax::program::{Kind, ProgramChange};
-use sql_engine::{access, query};
+use sql_engine::{access, query, schema};
 use sql_query::schema::TableName;
 use sql_types::{Error, Level, Result, Value};
 

@@ -2,8 +2,7 @@
 
 use super::draft::{Draft, cannot_drop, check_name};
 use super::spatial;
-use sql_engine::schema::expression;
-use sql_engine::schema::plain_column;
+use sql_engine::schema::{expression, plain_column};
 use sql_engine::syntax::change::{Change, ColumnPosition};
 use sql_engine::syntax::column::{ColumnSpec, DefaultSpec};
 use sql_engine::text::quote_name;

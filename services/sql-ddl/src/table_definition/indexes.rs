@@ -2,8 +2,7 @@
 
 use super::draft::{Draft, cannot_drop, has_constraint};
 use super::{fulltext, spatial};
-use sql_engine::schema::expression;
-use sql_engine::schema::{is_hidden, plain_column};
+use sql_engine::schema::{expression, is_hidden, plain_column};
 use sql_engine::syntax::change::{Change, IndexKind, IndexSpec, PartSource};
 use sql_query::describe_expression;
 use sql_query::revision::REVISION;

@@ -2,8 +2,7 @@
 //! has the right time zone and mode.
 
 use super::known;
-use crate::schema::expression;
-use crate::schema::is_hidden;
+use crate::schema::{expression, is_hidden};
 use crate::session::binlog::Zones;
 use sql_query::expression_calls;
 use sql_query::schema::{Column, Generated, Table};

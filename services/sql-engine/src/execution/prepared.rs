@@ -3,14 +3,13 @@
 //! A query keeps its plan between runs. Any other statement has its parameters written into its
 //! text as literals, and is parsed again.
 
-use crate::forward;
-use crate::query;
 use crate::results::{Done, ResultSink};
 use crate::session::{Prepared, Session};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::definition::Definition;
 use crate::syntax::varying::is_user_variable;
 use crate::syntax::{self, Statement};
+use crate::{forward, query};
 use kit::resources::memory;
 use sql_query::ResultColumn;
 use sql_query::syntax::{Token, byte_range, tokenize};

@@ -1,13 +1,12 @@
 //! Accepts a connection: greets the client, lets it start TLS, has it log in, and then serves it.
 
-use super::connection;
 use super::handshake::{Capabilities, Response};
 use super::login::{
     Greeting, LOGIN_PACKET_MAX, LOGIN_TIMEOUT, OVER_LIMIT_LOGIN_TIMEOUT, bad_handshake,
     open_session,
 };
 use super::packet::Packets;
-use super::reply;
+use super::{connection, reply};
 use crate::engine::Engine;
 use futures_util::future::BoxFuture;
 use kit::{Connection, Preamble, Stream, StreamHandler};

@@ -4,10 +4,9 @@
 //! takes its fast path, and no password is sent. An account that has only a hash from MySQL must use that
 //! hash's method, and may need a [full login](super::full_login).
 
-use super::full_login;
 use super::handshake::{self, CACHING_SHA2, Capabilities, Login, NATIVE, Nonce};
 use super::packet::Packets;
-use super::reply;
+use super::{full_login, reply};
 use crate::engine::Engine;
 use crate::session::Session;
 use crate::users::{Account, LOCKED};

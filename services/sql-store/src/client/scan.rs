@@ -5,11 +5,9 @@ use crate::client::tail::Block;
 use crate::client::tail::Cached;
 use crate::client::tail::{Mark, Overlay};
 use crate::client::versions;
-use crate::layout::{BUCKET, Field, Row, Version, merge, size};
+use crate::layout::{self, BUCKET, Field, Row, Version, merge, size};
 use crate::lock::Target;
-use crate::{
-    Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View, layout, locked,
-};
+use crate::{Direction, Isolation, Mode, Result, Savepoint, Snapshot, Transaction, View, locked};
 use base::KeyRange;
 use bytes::{Buf, Bytes};
 use handle::Pending;

@@ -6,10 +6,8 @@ use crate::client::{fragments, node_calls};
 use crate::layout::{BUCKET, HEAD, Unused, data_range, feed};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
-use crate::{
-    FeedEntry, Isolation, LockList, Options, QueueWatch, Result, Scan, Session, Shard, Snapshot,
-    Step, Transaction,
-};
+use crate::{FeedEntry, Isolation, LockList, Options, QueueWatch, Result};
+use crate::{Scan, Session, Shard, Snapshot, Step, Transaction};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::Pending;

@@ -8,14 +8,12 @@ use crate::client::owner::Owner;
 use crate::client::tail::Value;
 use crate::client::timeouts::{self, WhileHeld};
 use crate::client::{commit, snapshots, versions};
-use crate::layout::{BUCKET, HolderId, KeyWrite, fits, queue, size};
+use crate::layout::{self, BUCKET, HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
 use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Submission};
 use crate::staging::Stager;
-use crate::{
-    Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap, NamedLock,
-    Result, Savepoint, Scan, Snapshot, View, Wait, layout, locked,
-};
+use crate::{Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode, Multimap};
+use crate::{NamedLock, Result, Savepoint, Scan, Snapshot, View, Wait, locked};
 use base::KeyRange;
 use bytes::Bytes;
 use handle::Pending;

@@ -29,8 +29,7 @@ use sql_engine::syntax::{self, Statement};
 use sql_engine::{access, execution};
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
-use sql_types::SqlMode;
-use sql_types::{Collation, Context, Error, Level, Result, Value};
+use sql_types::{Collation, Context, Error, Level, Result, SqlMode, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -12,14 +12,13 @@ mod within;
 
 use crate::access::Access;
 use crate::catalog::programs::{Detail, StoredProgram};
-use crate::query;
 use crate::results::{Collected, Done, ResultSink};
-use crate::schema;
 use crate::session::Session;
 use crate::session::programs::{Compiled, Entered, Frame};
 use crate::syntax::program::code::Source;
 use crate::syntax::program::conditions::Target;
 use crate::syntax::program::{self, Kind, Purpose};
+use crate::{query, schema};
 use futures_util::future::BoxFuture;
 use kit::resources::memory;
 use sql_query::{Statement, StoredCall};

@@ -2,8 +2,7 @@
 
 use super::code::Expression;
 use super::{expression_before, value_query};
-use crate::syntax::cursor::Cursor;
-use crate::syntax::cursor::Name;
+use crate::syntax::cursor::{Cursor, Name};
 use sql_query::syntax::Token;
 use sql_types::{Error, Level, Result, SqlMode};
 

@@ -16,8 +16,7 @@ use super::cursor::{Cursor, Name};
 use code::{Code, Expression};
 use event::EventClauses;
 use serde::{Deserialize, Serialize};
-use sql_query::syntax::Token;
-use sql_query::syntax::tokenize;
+use sql_query::syntax::{Token, tokenize};
 use sql_query::{Timing, TriggerEvent};
 use sql_types::{Error, Result, SqlMode};
 
