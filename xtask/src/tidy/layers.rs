@@ -4,18 +4,24 @@
 use super::{Problem, Source};
 
 /// A folder whose modules are layers.
-struct Layered {
+struct Layered<'a> {
     root: &'static str,
     /// How the folder's files name it, up to a module's name.
     prefix: &'static str,
     /// Lowest first. The folder's own `lib.rs` or `mod.rs` joins them all.
-    layers: &'static [&'static str],
+    layers: &'a [&'a str],
 }
+
+/// The layers are in the first column of the table at the top of the folder's own file.
+const AS_DOCUMENTED: &[&str] = &[];
 
 /// A crate's folder, a name, and the words of which a file's path must have one to use that name.
 const CONFINED: &[(&str, &str, &[&str])] = &[
     ("crates/node/src/", "Node", &["node/"]),
-    ("services/sql/src/", "replication::", &["replication", "binlog", "replica_safety", "forward"]),
+    ("services/sql-engine/src/", "replication::", &["replication", "binlog", "forward"]),
+    ("services/sql-ddl/src/", "replication::", &["replica_safety"]),
+    ("services/sql-admin/src/", "replication::", &["replication"]),
+    ("services/sql-cli/src/", "replication::", &["binlog"]),
 ];
 
 const FOLDERS: &[Layered] = &[
@@ -99,69 +105,16 @@ const FOLDERS: &[Layered] = &[
             "open",
         ],
     },
-    Layered {
-        root: "services/sql-store/src/",
-        prefix: "crate::",
-        layers: &[
-            "types",
-            "options",
-            "signal",
-            "range_set",
-            "layout",
-            "spill",
-            "lock",
-            "message",
-            "staging",
-            "manager",
-            "client",
-            "restore",
-        ],
-    },
+    Layered { root: "services/sql-store/src/", prefix: "crate::", layers: AS_DOCUMENTED },
     Layered {
         root: "services/sql-store/src/manager/",
         prefix: "crate::manager::",
-        layers: &[
-            "locks",
-            "core",
-            "metrics",
-            "tenure",
-            "inherited",
-            "outcomes",
-            "fences",
-            "stored_rows",
-            "steps",
-            "driver",
-            "writer",
-            "journal",
-            "applier",
-            "collector",
-            "errands",
-            "queue_watch",
-            "takeover",
-            "model",
-        ],
+        layers: AS_DOCUMENTED,
     },
     Layered {
         root: "services/sql-store/src/manager/core/",
         prefix: "crate::manager::core::",
-        layers: &[
-            "settings",
-            "counters",
-            "roster",
-            "redo",
-            "records",
-            "interface",
-            "calls",
-            "lease",
-            "state",
-            "applier",
-            "horizon",
-            "expiry",
-            "head",
-            "gathering",
-            "journal",
-            "requests",
-        ],
+        layers: AS_DOCUMENTED,
     },
     Layered {
         root: "services/replication/src/",
@@ -171,20 +124,7 @@ const FOLDERS: &[Layered] = &[
     Layered {
         root: "services/replication/src/replica/",
         prefix: "crate::replica::",
-        layers: &[
-            "sql_text",
-            "client",
-            "store",
-            "receive",
-            "import",
-            "apply",
-            "check",
-            "failover",
-            "forwarding",
-            "password",
-            "preflight",
-            "supervisor",
-        ],
+        layers: AS_DOCUMENTED,
     },
     Layered {
         root: "services/sql-query/src/",
@@ -216,59 +156,7 @@ const FOLDERS: &[Layered] = &[
             "partition",
         ],
     },
-    Layered {
-        root: "services/sql/src/",
-        prefix: "crate::",
-        layers: &[
-            "settings",
-            "util",
-            "text",
-            "users",
-            "access",
-            "restore",
-            "commands",
-            "statistics",
-            "redaction",
-            "process",
-            "incidents",
-            "purge",
-            "digests",
-            "syntax",
-            "catalog",
-            "schema",
-            "scratch",
-            "results",
-            "variables",
-            "engine",
-            "usage",
-            "promotion",
-            "creators",
-            "session",
-            "topic_tables",
-            "binlog",
-            "builtins",
-            "views",
-            "listing",
-            "information_schema",
-            "environment",
-            "planned",
-            "maintenance",
-            "analyzer",
-            "forward",
-            "query",
-            "checksum",
-            "ddl",
-            "load",
-            "statements",
-            "execution",
-            "scheduler",
-            "wire",
-            "http",
-            "cli",
-            "replication",
-            "tests",
-        ],
-    },
+    Layered { root: "services/sql-engine/src/", prefix: "crate::", layers: AS_DOCUMENTED },
 ];
 
 /// Checks every file below these folders, except for its tests.
@@ -278,7 +166,9 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
         for folder in FOLDERS {
             let path = source.path.strip_prefix(folder.root);
             if let Some(path) = path.filter(|path| !["lib.rs", "mod.rs"].contains(path)) {
-                folder.check(source, path, &mut problems);
+                let documented = folder.documented(sources);
+                let layers = if folder.layers.is_empty() { &documented[..] } else { folder.layers };
+                Layered { layers, ..*folder }.check(source, path, &mut problems);
             }
         }
         for (root, name, words) in CONFINED {
@@ -293,11 +183,20 @@ pub fn check(sources: &[Source]) -> Vec<Problem> {
     problems
 }
 
-impl Layered {
+impl Layered<'_> {
+    fn documented<'a>(&self, sources: &'a [Source]) -> Vec<&'a str> {
+        let is_own =
+            |it: &&Source| matches!(it.path.strip_prefix(self.root), Some("lib.rs" | "mod.rs"));
+        let lines = sources.iter().filter(is_own).flat_map(|it| it.text.lines());
+        let cells = lines.filter_map(|line| line.strip_prefix("//! | ")?.split('|').next());
+        cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+    }
+
     fn check(&self, source: &Source, path: &str, problems: &mut Vec<Problem>) {
         let module = path.split(['/', '.']).next().unwrap_or_default();
         let Some(layer) = self.layers.iter().position(|layer| *layer == module) else {
-            let message = "move it into one of the layers in xtask/src/tidy/layers.rs, or add its module there";
+            let message =
+                "move it into a layer, or list its module where xtask/src/tidy/layers.rs says";
             return problems.push(Problem::in_file(&source.path, message));
         };
         // In a layer's topmost file, `super` is the folder itself.
@@ -353,18 +252,28 @@ mod tests {
     use super::*;
 
     fn messages(path: &str, text: &str) -> Vec<String> {
-        check(&[Source::new(path, text)]).into_iter().map(|problem| problem.message).collect()
+        let table =
+            "//! | `access`, `syntax` | |\n//! | `session`, `forward`, `query`, `execution` | |";
+        let sources =
+            [Source::new(path, text), Source::new("services/sql-engine/src/lib.rs", table)];
+        check(&sources).into_iter().map(|problem| problem.message).collect()
     }
 
     #[test]
     fn a_module_uses_only_earlier_ones() {
         let is_refused = |path, text| messages(path, text)[0].contains("may not use");
-        assert!(messages("services/sql/src/query.rs", "use crate::{access, forward};").is_empty());
         assert!(
-            messages("services/sql/src/session/a.rs", "use crate::syntax::{load, replication};")
+            messages("services/sql-engine/src/query.rs", "use crate::{access, forward};")
                 .is_empty()
         );
-        assert!(is_refused("services/sql/src/query.rs", "use crate::{access, ddl};"));
+        assert!(
+            messages(
+                "services/sql-engine/src/session/a.rs",
+                "use crate::syntax::{load, replication};"
+            )
+            .is_empty()
+        );
+        assert!(is_refused("services/sql-engine/src/query.rs", "use crate::{access, execution};"));
         assert!(is_refused("crates/state/src/executor/a.rs", "use crate::redis::Call;"));
         assert!(is_refused("crates/gateway/src/resp/conn/a.rs", "use crate::resp::server::a;"));
         assert!(is_refused("crates/node/src/replica/write/mod.rs", "use super::read::Reader;"));
@@ -378,9 +287,9 @@ mod tests {
             ("crates/node/src/tasks/a.rs", "impl Node {}", 1),
             ("crates/node/src/tasks/a.rs", "NodeId // Node", 0),
             ("crates/node/src/node/a.rs", "impl Node {}", 0),
-            ("services/sql/src/ddl/a.rs", "use replication::{Query, row_key};", 1),
-            ("services/sql/src/ddl/a.rs", "::replication::row_key(table)", 1),
-            ("services/sql/src/ddl/replica_safety/a.rs", "replication::row_key(table)", 0),
+            ("services/sql-ddl/src/a.rs", "use replication::{Query, row_key};", 1),
+            ("services/sql-ddl/src/a.rs", "::replication::row_key(table)", 1),
+            ("services/sql-ddl/src/replica_safety/a.rs", "replication::row_key(table)", 0),
         ] {
             assert_eq!(messages(path, text).len(), count, "{path}: {text}");
         }

@@ -4,20 +4,20 @@ use super::bulk::EmptyTable;
 use super::{
     cascades, definitions, determinism, engines, gaps, programs, safe_changes, settings, virtuals,
 };
-use crate::catalog::metadata_lock;
-use crate::engine::Engine;
-use crate::results::Collected;
-use crate::session::Session;
-use crate::statements::replication::set_read_only;
-use crate::syntax::change::{Change, IndexKind, Requirement};
-use crate::syntax::cursor::{Cursor, Name};
-use crate::syntax::definition::Definition;
-use crate::syntax::{self, Statement};
-use crate::text::quote_string;
-use crate::{ddl, execution};
 use futures_util::future::BoxFuture;
 use replication::replica::{self, Changes, Checkpoint, ForeignKey, Target, Triggers};
 use replication::{Query, RowChange, Setting};
+use sql_admin::replication::{set_read_only, transfer};
+use sql_engine::catalog::metadata_lock;
+use sql_engine::engine::Engine;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
+use sql_engine::syntax::change::{Change, IndexKind, Requirement};
+use sql_engine::syntax::cursor::{Cursor, Name};
+use sql_engine::syntax::definition::Definition;
+use sql_engine::syntax::{self, Statement};
+use sql_engine::text::quote_string;
 use sql_query::layout::{auto_increment_counter, table_range};
 use sql_query::schema::{AutoIncrement, Table, TableId, TableName};
 use sql_query::syntax::TokenWithSpan;
@@ -74,7 +74,7 @@ impl replica::Session for Applier {
     ) -> BoxFuture<'a, Result<Arc<Table>>> {
         Box::pin(async move {
             self.lock_definitions(txn, [name]).await?;
-            let table = Arc::clone(&self.session.catalog.base_table(name)?.table);
+            let table = Arc::clone(&self.session.catalog().base_table(name)?.table);
             self.lock_children(txn, name).await?;
             let locked = txn.lock_range(table_range(table.id), Mode::Exclusive, self.wait());
             locked.await.map(|()| table).map_err(store_error)
@@ -127,13 +127,13 @@ impl replica::Session for Applier {
         Box::pin(async move {
             let mut cx = self.row_context();
             if changes.is_mariadb && self.may_cascade(changes) {
-                cascades::check_types(&self.session.catalog, &changes.table)?;
+                cascades::check_types(self.session.catalog(), &changes.table)?;
             }
             let (writer, session) = (self.writer(changes, &cx)?, &mut self.session);
             session.replay.applies_cluster = changes.is_from_cluster;
             if changes.lacks_transactions {
                 engines::note_other(session, &changes.table).await?;
-                cascades::check_parent(&session.catalog, &changes.table)?;
+                cascades::check_parent(session.catalog(), &changes.table)?;
             }
             virtuals::warn(&mut self.virtuals, changes.is_mariadb, &changes.table)?;
             let is_update = changes.rows.first().is_some_and(|it| it.before.is_some());
@@ -151,8 +151,8 @@ impl replica::Session for Applier {
             if let Some(table) = empty {
                 table.confirm(session, txn).await?;
             }
-            session.engine.statistics.rows_examined.add(finder.take_examined());
-            crate::analyzer::note_changes(session);
+            session.engine().statistics.rows_examined.add(finder.take_examined());
+            session.note_changes();
             Ok(())
         })
     }
@@ -160,7 +160,7 @@ impl replica::Session for Applier {
     fn may_cascade(&self, changes: &Changes) -> bool {
         changes.foreign_key_checks
             && changes.rows.first().is_some_and(|it| it.before.is_some())
-            && self.session.catalog.cascades_from(&changes.table.name)
+            && self.session.catalog().cascades_from(&changes.table.name)
     }
 
     fn execute<'a>(
@@ -173,7 +173,7 @@ impl replica::Session for Applier {
             let text = decode(&statement.query);
             let result = self.change_rows(txn, statement, &text, triggers).await;
             self.session.variables.settings.insert_id = None;
-            crate::analyzer::note_changes(&mut self.session);
+            self.session.note_changes();
             result.map_err(|error| within(&text, error))
         })
     }
@@ -195,7 +195,7 @@ impl replica::Session for Applier {
     fn foreign_keys(&mut self) -> BoxFuture<'_, Result<Vec<ForeignKey>>> {
         Box::pin(async move {
             self.session.refresh().await?;
-            let tables = self.session.catalog.tables();
+            let tables = self.session.catalog().tables();
             let keys = tables.flat_map(|stored| {
                 stored.table.foreign_keys.iter().map(|key| ForeignKey {
                     name: key.name.clone(),
@@ -215,13 +215,13 @@ impl replica::Session for Applier {
     }
 
     fn open_target(&mut self, origin: Vec<u8>) -> BoxFuture<'_, Result<Box<dyn Target>>> {
-        Box::pin(execution::replication::open_target(Arc::clone(&self.session.engine), origin))
+        transfer::open_target(Arc::clone(self.session.engine()), origin)
     }
 
     fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             self.session.refresh().await?;
-            Ok(self.session.catalog.globals.get("read_only") != Some(&true.into()))
+            Ok(self.session.catalog().globals.get("read_only") != Some(&true.into()))
         })
     }
 
@@ -251,7 +251,7 @@ impl Applier {
     async fn lock_children(&mut self, txn: &Transaction, name: &TableName) -> Result<()> {
         let (mut pending, mut locked) = (vec![name.clone()], BTreeSet::from([name.clone()]));
         while let Some(parent) = pending.pop() {
-            let children = self.session.catalog.children(&parent).map(|it| it.table.name.clone());
+            let children = self.session.catalog().children(&parent).map(|it| it.table.name.clone());
             let children = Vec::from_iter(children.filter(|it| locked.insert(it.clone())));
             self.lock_definitions(txn, &children).await?;
             pending.extend(children);
@@ -271,7 +271,9 @@ impl Applier {
             && (self.session.replay.copied.is_empty() || self.runs_cascade(changes));
         let Applier { session, writers, writers_version, .. } = self;
         session.variables.settings.foreign_key_checks = checks_keys;
-        if std::mem::replace(writers_version, session.catalog.version) != session.catalog.version {
+        if std::mem::replace(writers_version, session.catalog().version)
+            != session.catalog().version
+        {
             writers.clear();
         }
         let key = (changes.table.id, checks_keys);
@@ -284,7 +286,8 @@ impl Applier {
 
     /// Whether these changes delete a row or change a column that a cascade follows.
     fn runs_cascade(&self, Changes { table, rows, gaps, .. }: &Changes) -> bool {
-        let keys = self.session.catalog.children(&table.name).flat_map(|it| &it.table.foreign_keys);
+        let keys =
+            self.session.catalog().children(&table.name).flat_map(|it| &it.table.foreign_keys);
         let keys = keys.filter(|key| key.parent == table.name && key.changes_rows());
         let names = keys.flat_map(|key| &key.parent_columns);
         names.filter_map(|name| table.column_named(name)).any(|at| {
@@ -389,7 +392,7 @@ impl Applier {
         plan: &Plan,
         written: &[&Table],
     ) -> Result<()> {
-        let catalog = &self.session.catalog;
+        let catalog = self.session.catalog();
         cascades::check_delete(query, tokens, written)?;
         written.iter().try_for_each(|it| cascades::check_parent(catalog, it))?;
         cascades::check_reads(&self.session, query, tokens, plan)?;
@@ -461,7 +464,7 @@ impl Applier {
             safe_changes::check(&mut self.session, &mut self.virtuals, query, &definition, &tokens)
                 .await?;
             self.session.replay.check_local_times(&cx)?;
-            ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
+            sql_ddl::execute(&mut self.session, &mut cx, &definition, text).await.map(drop)
         };
         match (Box::pin(result).await, &definition) {
             (Err(error), Definition::AlterTable(name, changes)) if lacks_index(changes, &error) => {
@@ -480,7 +483,7 @@ impl Applier {
         self.session.database.clone_from(&query.database);
         self.session.refresh().await?;
         let name = self.session.resolve(&cursor.name()?)?;
-        self.session.catalog.table(&name).map_or(Ok(()), |_| Err(Error::table_exists(&name.name)))
+        self.session.catalog().table(&name).map_or(Ok(()), |_| Err(Error::table_exists(&name.name)))
     }
 
     async fn check_optimize(&mut self, query: &Query, names: &[Name]) -> Result<()> {

@@ -4,13 +4,13 @@
 //! whenever it gets rows, because only an engine with transactions commits by XID. A cascade needs
 //! rows, so it is never too late to stop then.
 
-use crate::catalog::StoredTable;
-use crate::ddl;
-use crate::schema::draft::names_other_engine;
-use crate::session::Session;
-use crate::syntax::change::Change;
-use crate::syntax::definition::Definition;
+use replication::replica;
 use replication::{Query, Setting};
+use sql_ddl::table_definition::draft::names_other_engine;
+use sql_engine::catalog::StoredTable;
+use sql_engine::session::Session;
+use sql_engine::syntax::change::Change;
+use sql_engine::syntax::definition::Definition;
 use sql_query::schema::{ForeignKey, Table};
 use sql_types::{Error, Result};
 
@@ -40,7 +40,7 @@ pub async fn check_conversion(
     if names_other_engine(changes) != Some(false) || !has_cascades(&old.table) {
         return Ok(());
     }
-    let shown = session.engine.replication.replica.source_definition(&old.table.name);
+    let shown = replica::source_definition(&session.engine().replication.replica, &old.table.name);
     let count = old.table.foreign_keys.len();
     let has_them = shown.await.is_ok_and(|text| text.matches(" FOREIGN KEY (").count() >= count);
     if has_them { Ok(()) } else { Err(ignored()) }
@@ -50,8 +50,8 @@ pub async fn check_conversion(
 /// statement only if its transaction has also written a table that keeps the rows.
 pub async fn check_rollback(session: &Session, written: &[&Table]) -> Result<()> {
     for Table { name, .. } in written {
-        let shown = session.engine.replication.replica.source_definition(name);
-        if session.catalog.table(name).is_some_and(|it| it.has_other_engine)
+        let shown = replica::source_definition(&session.engine().replication.replica, name);
+        if session.catalog().table(name).is_some_and(|it| it.has_other_engine)
             || !shown.await.is_ok_and(|text| text.contains("\n) ENGINE=InnoDB"))
         {
             return Err(Error::unsupported(format!(
@@ -73,14 +73,14 @@ pub async fn note_other(session: &mut Session, table: &Table) -> Result<()> {
             format!("{message}; run COPY TABLE for it, and START REPLICA"),
         ));
     }
-    if session.catalog.table(&table.name).is_some_and(|it| !it.has_other_engine) {
-        let shown = session.engine.replication.replica.source_definition(&table.name);
+    if session.catalog().table(&table.name).is_some_and(|it| !it.has_other_engine) {
+        let shown = replica::source_definition(&session.engine().replication.replica, &table.name);
         if shown.await.is_ok_and(|text| text.contains("\n) ENGINE=BLACKHOLE")) {
             return Err(Error::unsupported(
                 "rows that the source's engine BLACKHOLE discards; leave the table out with a filter",
             ));
         }
-        ddl::amend(session, table, |stored| stored.has_other_engine = true).await?;
+        sql_ddl::amend(session, table, |stored| stored.has_other_engine = true).await?;
     }
     Ok(())
 }

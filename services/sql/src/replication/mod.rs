@@ -16,14 +16,15 @@ mod safe_changes;
 mod settings;
 mod virtuals;
 
-use crate::engine::Engine;
-use crate::statements::replication::changefeeds::TableReader;
+use replication::replica;
+use sql_admin::replication::changefeeds::TableReader;
+use sql_engine::engine::Engine;
 use std::sync::Arc;
 
 /// Lets this node run the replica and the changefeeds when it is elected to.
 pub fn start(engine: &Arc<Engine>) {
     let shared = Arc::clone(engine);
     let open = Box::new(move || applier::open(Arc::clone(&shared)));
-    engine.replication.replica.supervise(&engine.context, open);
+    replica::supervise(&engine.replication.replica, &engine.context, open);
     engine.replication.changefeeds.supervise(Box::new(TableReader(Arc::clone(engine))));
 }

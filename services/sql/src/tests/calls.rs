@@ -1,8 +1,8 @@
 //! The requests that statements need, and what becomes of those that travel with others.
 
 use super::{engine, run, session};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::session::Session;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -24,7 +24,7 @@ async fn pair() -> (Cluster, Session, Session) {
 }
 
 fn calls(manager: &Session) -> u64 {
-    let metrics = manager.engine.context.metrics().text(1);
+    let metrics = manager.engine().context.metrics().text(1);
     let line = metrics.lines().find(|it| it.starts_with("underpin_sql_manager_calls_total"));
     line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap()
 }

@@ -1,9 +1,9 @@
 //! Views and other stored definitions, also those that an earlier release has stored.
 
 use super::{engine, run, session};
-use crate::catalog::{Edit, stored};
-use crate::session::Session;
 use kit::testing::Cluster;
+use sql_engine::catalog::{Edit, stored};
+use sql_engine::session::Session;
 use sql_store::Isolation;
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10);
@@ -15,7 +15,7 @@ async fn store_unexpanded(session: &mut Session, name: &str, columns: &[&str], q
         "default_database":"d","columns":{columns:?},"definer":null,"materialized":false,
         "checks_writes":false}},"definer":"root","created_micros":0}}}}"#
     );
-    let (engine, txn) = (&session.engine, session.store.begin(Isolation::ReadCommitted));
+    let (engine, txn) = (session.engine(), session.store().begin(Isolation::ReadCommitted));
     let mut edit = Edit::begin(&engine.store, &engine.catalog, &txn).await.unwrap();
     edit.put(stored::decode(&[b"\x01", record.as_bytes()].concat()).unwrap()).unwrap();
     edit.commit().await.unwrap();

@@ -7,12 +7,12 @@ use super::checker::check;
 use super::cluster::Nodes;
 use super::schema::{self, Row, Table, pick};
 use super::statements::{BULK_ROWS, Round};
-use crate::execution;
-use crate::results::Collected;
-use crate::session::Session;
 use crate::tests::run;
 use base::Random;
 use futures_util::future::join_all;
+use sql_engine::execution;
+use sql_engine::results::Collected;
+use sql_engine::session::Session;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -181,7 +181,7 @@ impl Answer {
 }
 
 async fn run_script(at: usize, session: &mut Session, script: Vec<String>) -> Vec<Answer> {
-    let (db, mut answers) = (session.engine.store.database().clone(), Vec::new());
+    let (db, mut answers) = (session.engine().store.database().clone(), Vec::new());
     let mut script = script.into_iter();
     while let Some(statement) = script.next() {
         db.sleep(Duration::ZERO).await;
