@@ -73,8 +73,8 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
         LsmTables::open(&path.join(TABLES_DIRECTORY), options.tables.clone()).map_err(text)?,
     );
     let system_rows = system_rows(&*tables).map_err(text)?;
-    let fresh = directory::start(&mut disk).map_err(text)?;
-    let can_roll_back = directory::is_of_previous(&mut disk).map_err(text)?;
+    let fresh = directory::mark_started(&mut disk).map_err(text)?;
+    let can_roll_back = directory::has_previous_version(&mut disk).map_err(text)?;
     let (wal, recovered) =
         Wal::open(Box::new(disk), owned(&options.wal, &identity)).map_err(text)?;
     if let Some(torn) = recovered.torn {

@@ -31,7 +31,7 @@ pub(crate) fn publish(version: ClusterVersion, metrics: &Metrics, data: &Path) {
         // The data of an older release rises by two versions in quick succession.
         static RAISING: Mutex<()> = Mutex::new(());
         let _raising = RAISING.lock();
-        match directory::raise(&mut disk, version) {
+        match directory::raise_format(&mut disk, version) {
             // A test may run a node without a real directory.
             Ok(()) | Err(DirectoryError::NotFormatted { .. }) => {}
             Err(error) => tracing::warn!(%error, "the directory's format rises at the next start"),

@@ -238,7 +238,7 @@ fn read_with_format(disk: &mut dyn Disk) -> Result<(Identity, u32), DirectoryErr
 
 /// Notes durably that a process runs here; `true` if none ever did. Only a node that never ran may
 /// vote before a support period has passed, so this comes before anything else.
-pub fn start(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
+pub fn mark_started(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
     let path = disk.describe(STARTED);
     let doing = || io_error(format!("writing {path}"));
     let first = !disk.list("").map_err(doing())?.iter().any(|name| name == STARTED);
@@ -255,12 +255,12 @@ pub fn has_reached(disk: &mut dyn Disk, version: ClusterVersion) -> Result<bool,
 }
 
 /// Whether the directory's cluster has the previous version. That of a new directory is not known yet.
-pub fn is_of_previous(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
+pub fn has_previous_version(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
     Ok(read_with_format(disk)?.1 == format_of(ClusterVersion::PREVIOUS))
 }
 
 /// Raises the directory's format, so that releases before this version refuse to open it.
-pub fn raise(disk: &mut dyn Disk, version: ClusterVersion) -> Result<(), DirectoryError> {
+pub fn raise_format(disk: &mut dyn Disk, version: ClusterVersion) -> Result<(), DirectoryError> {
     let (identity, format) = read_with_format(disk)?;
     if format >= format_of(version) {
         return Ok(());
@@ -468,9 +468,9 @@ mod tests {
     fn the_first_start_is_told_from_later_ones() {
         let mut disk = SimDisk::new();
         format_disk(&mut disk, &identity(), &wal_options()).unwrap();
-        assert!(start(&mut disk).unwrap());
+        assert!(mark_started(&mut disk).unwrap());
         disk.crash(&mut Random::new(1));
-        assert!(!start(&mut disk).unwrap());
+        assert!(!mark_started(&mut disk).unwrap());
     }
 
     #[test]

@@ -103,7 +103,11 @@ impl Segments {
         let Segments { disk, files, .. } = Segments::open(disk)?;
         let part = |index| {
             let own = files.iter().filter(|((shard, _), _)| part_of(*shard) == index);
-            Segments::with(disk.another(), own.copied().collect(), OPEN_FILES_MAX.div_ceil(count))
+            Segments::with(
+                disk.new_handle(),
+                own.copied().collect(),
+                OPEN_FILES_MAX.div_ceil(count),
+            )
         };
         Ok((0..count).map(part).collect())
     }

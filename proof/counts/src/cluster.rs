@@ -201,7 +201,7 @@ impl Cluster {
         let now = self.now();
         let member = &mut self.members[number];
         match effect {
-            Effect::Log { ticket, class, records } => member.line.take_up(class, ticket, records),
+            Effect::Log { ticket, class, records } => member.line.enqueue(class, ticket, records),
             Effect::Peer { to, body, .. } => {
                 self.messages += u64::from(!node::is_heartbeat(&body));
                 self.flying.push((to.0 as usize - 1, node_id(number), body));

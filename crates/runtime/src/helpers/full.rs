@@ -21,7 +21,7 @@ fn bench() -> (Bench, ModelTables) {
         .unwrap();
     let bench = Bench::with(disk.clone(), Arc::new(tables.clone()));
     let whole = RESERVE + tables.stats().disk_bytes;
-    wait_for("a reserve, which the directory did not have", || disk.beside() == whole);
+    wait_for("a reserve, which the directory did not have", || disk.external_bytes() == whole);
     wait_for("the log's reserve", || disk.used() >= 2 * SEGMENT);
     disk.set_capacity(Some(disk.used() + whole));
     (bench, tables)

@@ -96,7 +96,7 @@ impl Log<'_> {
             self.post.metrics.log_bytes.add(more as u64);
             all = (all.0 + 1, all.1 + more);
             if class == IoClass::Topics {
-                self.queue.take_up(class, ticket, records);
+                self.queue.enqueue(class, ticket, records);
                 continue;
             }
             (bytes, last) = (bytes + more, Some(ticket));
@@ -106,7 +106,7 @@ impl Log<'_> {
             }
         }
         if let Some(ticket) = last {
-            self.queue.take_up(IoClass::Normal, ticket, together);
+            self.queue.enqueue(IoClass::Normal, ticket, together);
         }
         all
     }

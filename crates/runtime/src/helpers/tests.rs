@@ -77,7 +77,7 @@ impl Bench {
             assert!(started.elapsed() < Duration::from_secs(60), "the log makes no reserve");
             std::thread::sleep(Duration::from_millis(1));
         }
-        self.disk.set_capacity(Some(self.disk.used() + self.disk.beside()));
+        self.disk.set_capacity(Some(self.disk.used() + self.disk.external_bytes()));
         while self.helpers().room() != Room::None {
             let ticket = self.log(16 << 10);
             while self.helpers().tickets.durable_through() < ticket

@@ -111,6 +111,6 @@ fn tell(done: Done, damage: &mut Option<String>, post: &Post) {
             post.spare_bytes.store(report.spare_bytes, Ordering::Relaxed);
             post.report(Report::Input(Input::Tables(report)));
         }
-        Done::Unfit | Done::Lent(_) => {}
+        Done::FlushDidNotFit | Done::Lent(_) => {}
     }
 }

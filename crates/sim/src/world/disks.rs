@@ -29,7 +29,7 @@ impl World<'_> {
         }
         let host = &mut self.hosts[number];
         host.tickets.add(class, ticket, ());
-        host.log_queue.take_up(class, ticket, records);
+        host.log_queue.enqueue(class, ticket, records);
         self.write_log(number);
     }
 

@@ -84,7 +84,7 @@ impl World<'_> {
             if !host.used || self.fault_budget.health(number) == Health::Gone {
                 continue;
             }
-            host.disk.set_capacity(Some(host.disk.used() + host.disk.beside() + little));
+            host.disk.set_capacity(Some(host.disk.used() + host.disk.external_bytes() + little));
             self.faults.filled.insert(number, fault);
             filled.push(format!("n{}", number + 1));
         }
@@ -258,7 +258,7 @@ impl World<'_> {
     fn upkeep_did(&mut self, number: usize, done: Done) {
         match done {
             Done::Flushed { id, generation, .. } => self.told_flushed(number, id, generation),
-            Done::Unfit => self.hit(Mark::TablesFull),
+            Done::FlushDidNotFit => self.hit(Mark::TablesFull),
             Done::Merged { fits: true, .. } => self.hit(Mark::Compacted),
             Done::Merged { fits: false, .. } => {}
             Done::Debt(debt) => self.give(number, HostInput::Node(Input::Debt(debt))),

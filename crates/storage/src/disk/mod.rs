@@ -33,7 +33,7 @@ pub struct FileId(pub u64);
 /// Files below one directory; see the [module](self) for what survives a crash.
 pub trait Disk: Send + 'static {
     /// The same files for another thread. Each handle uses only the files that it has opened.
-    fn another(&self) -> Box<dyn Disk>;
+    fn new_handle(&self) -> Box<dyn Disk>;
 
     /// Opens an existing file for reading and writing.
     fn open(&mut self, path: &str) -> io::Result<FileId>;

@@ -67,7 +67,7 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
 }
 
 impl Disk for RealDisk {
-    fn another(&self) -> Box<dyn Disk> {
+    fn new_handle(&self) -> Box<dyn Disk> {
         Box::new(RealDisk::new(&self.root))
     }
 

@@ -74,7 +74,7 @@ struct State {
     open: BTreeMap<FileId, u64>,
     next: u64,
     capacity: Option<u64>,
-    beside: u64,
+    external_bytes: u64,
     costs: Option<DiskCosts>,
     cost_ns: u64,
     failing_syncs: Vec<String>,
@@ -311,21 +311,22 @@ impl SimDisk {
     /// Bytes that nothing takes, if the disk has an end.
     pub fn free(&self) -> Option<u64> {
         let state = self.state();
-        Some(state.capacity?.saturating_sub(state.used() + state.beside))
+        Some(state.capacity?.saturating_sub(state.used() + state.external_bytes))
     }
 
     /// Bytes that something takes which is on this disk and not among its files.
-    pub fn beside(&self) -> u64 {
-        self.state().beside
+    pub fn external_bytes(&self) -> u64 {
+        self.state().external_bytes
     }
 
     /// That something takes so many bytes now. Whether there is room: less than before always fits.
-    pub fn take_beside(&self, bytes: u64) -> bool {
+    pub fn set_external_bytes(&self, bytes: u64) -> bool {
         let mut state = self.state();
         let taken = state.used() + bytes;
-        let fits = bytes <= state.beside || state.capacity.is_none_or(|capacity| taken <= capacity);
+        let fits = bytes <= state.external_bytes
+            || state.capacity.is_none_or(|capacity| taken <= capacity);
         if fits {
-            state.beside = bytes;
+            state.external_bytes = bytes;
         }
         fits
     }
@@ -438,7 +439,7 @@ impl State {
         let now = self.files[&inode].len;
         if let Some(capacity) = self.capacity
             && to > now
-            && self.used() + self.beside + (to - now) > capacity
+            && self.used() + self.external_bytes + (to - now) > capacity
         {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,
@@ -503,7 +504,7 @@ fn missing(path: &str) -> io::Error {
 }
 
 impl Disk for SimDisk {
-    fn another(&self) -> Box<dyn Disk> {
+    fn new_handle(&self) -> Box<dyn Disk> {
         Box::new(self.clone())
     }
 

@@ -13,7 +13,7 @@ const PART_BITS: u32 = 6;
 /// How many parts keys fall into.
 pub(super) const PARTS: usize = 1 << PART_BITS;
 
-const FREE: Mark = Mark { hash: 0, row: u32::MAX };
+const FREE: Entry = Entry { hash: 0, row: u32::MAX };
 
 /// A key's hash.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +32,7 @@ impl Hash {
 
 /// The number of a row, and the lowest bits of its key's hash.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct Entry {
     hash: u32,
     row: u32,
 }
@@ -41,22 +41,22 @@ struct Mark {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     /// As many as a power of 2, or none.
-    marks: Vec<Mark>,
+    entries: Vec<Entry>,
     taken: usize,
 }
 
 impl Table {
     /// The row of a key with this hash; `is` tells whether a row is the key's.
     pub fn find(&self, hash: Hash, is: impl Fn(u32) -> bool) -> Option<u32> {
-        let (hash, mask) = (hash.0 as u32, self.marks.len().checked_sub(1)?);
+        let (hash, mask) = (hash.0 as u32, self.entries.len().checked_sub(1)?);
         let mut place = hash as usize & mask;
         loop {
-            let mark = self.marks[place];
-            if mark.row == FREE.row {
+            let entry = self.entries[place];
+            if entry.row == FREE.row {
                 return None;
             }
-            if mark.hash == hash && is(mark.row) {
-                return Some(mark.row);
+            if entry.hash == hash && is(entry.row) {
+                return Some(entry.row);
             }
             place = (place + 1) & mask;
         }
@@ -69,43 +69,46 @@ impl Table {
 
     /// Notes the row of a key that has none yet.
     pub fn insert(&mut self, hash: Hash, row: u32) {
-        if (self.taken + 1) * 4 > self.marks.len() * 3 {
-            let larger = vec![FREE; (self.marks.len() * 2).max(8)];
-            let before = std::mem::replace(&mut self.marks, larger);
-            before.into_iter().filter(|mark| mark.row != FREE.row).for_each(|mark| self.put(mark));
+        if (self.taken + 1) * 4 > self.entries.len() * 3 {
+            let larger = vec![FREE; (self.entries.len() * 2).max(8)];
+            let before = std::mem::replace(&mut self.entries, larger);
+            before
+                .into_iter()
+                .filter(|entry| entry.row != FREE.row)
+                .for_each(|entry| self.put(entry));
         }
         self.taken += 1;
-        self.put(Mark { hash: hash.0 as u32, row });
+        self.put(Entry { hash: hash.0 as u32, row });
     }
 
-    fn put(&mut self, mark: Mark) {
-        let mask = self.marks.len() - 1;
-        let mut place = mark.hash as usize & mask;
-        while self.marks[place].row != FREE.row {
+    fn put(&mut self, entry: Entry) {
+        let mask = self.entries.len() - 1;
+        let mut place = entry.hash as usize & mask;
+        while self.entries[place].row != FREE.row {
             place = (place + 1) & mask;
         }
-        self.marks[place] = mark;
+        self.entries[place] = entry;
     }
 
     /// Forgets a row that is here, and moves back those that only stood behind because its place was
     /// taken (Knuth, volume 3, algorithm 6.4R).
     pub fn remove(&mut self, hash: Hash, row: u32) {
-        let mask = self.marks.len() - 1;
+        let mask = self.entries.len() - 1;
         let mut hole = hash.0 as usize & mask;
-        while self.marks[hole].row != row {
-            assert!(self.marks[hole].row != FREE.row, "row {row} has a mark");
+        while self.entries[hole].row != row {
+            assert!(self.entries[hole].row != FREE.row, "row {row} has an entry");
             hole = (hole + 1) & mask;
         }
         let mut next = (hole + 1) & mask;
-        while self.marks[next].row != FREE.row {
-            let home = self.marks[next].hash as usize & mask;
+        while self.entries[next].row != FREE.row {
+            let home = self.entries[next].hash as usize & mask;
             if (next.wrapping_sub(home) & mask) >= (next.wrapping_sub(hole) & mask) {
-                self.marks[hole] = self.marks[next];
+                self.entries[hole] = self.entries[next];
                 hole = next;
             }
             next = (next + 1) & mask;
         }
-        self.marks[hole] = FREE;
+        self.entries[hole] = FREE;
         self.taken -= 1;
     }
 }

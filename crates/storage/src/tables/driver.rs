@@ -71,7 +71,7 @@ impl<T: Tables> Driver<T> {
                 Done::Room(room) => self.room = room,
                 Done::Debt(debt) => self.debt = debt,
                 Done::Report(report) => self.report = report,
-                Done::Unfit | Done::Lent(_) => {}
+                Done::FlushDidNotFit | Done::Lent(_) => {}
             }
         }
     }

@@ -13,7 +13,7 @@ pub(super) trait Medium: Send + Sync {
     fn remove(&self, id: u64);
 
     /// Makes a version the one that the next start opens, durably.
-    fn publish(&self, version: &Version) -> Result<(), Unpublished>;
+    fn publish(&self, version: &Version) -> Result<(), PublishError>;
 
     /// The size of the published manifest.
     fn manifest_bytes(&self) -> u64;
@@ -38,9 +38,9 @@ pub(super) trait FileWriter {
 }
 
 /// Why a version was not published.
-pub(super) enum Unpublished {
+pub(super) enum PublishError {
     /// The next start opens the version before.
-    Certainly(TablesError),
+    NotPublished(TablesError),
     /// It may open either of the two.
-    Perhaps(TablesError),
+    OutcomeUnknown(TablesError),
 }

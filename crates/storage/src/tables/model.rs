@@ -9,7 +9,7 @@
 
 use super::file::{Content, File, Listed, Row, Rows, id_of};
 use super::manifest::Manifest;
-use super::medium::{FileWriter, Medium, Unpublished};
+use super::medium::{FileWriter, Medium, PublishError};
 use super::summary::Summary;
 use super::version::Version;
 use super::{Direction, Job, Retention, Run, Store, Tables, TablesError, TablesOptions, Visitor};
@@ -183,7 +183,8 @@ impl State {
 
     /// Takes the space for what is there and for `more`.
     fn take(&self, more: u64) -> Result<(), TablesError> {
-        let fits = self.disk.as_ref().is_none_or(|disk| disk.take_beside(self.bytes() + more));
+        let fits =
+            self.disk.as_ref().is_none_or(|disk| disk.set_external_bytes(self.bytes() + more));
         if fits { Ok(()) } else { Err(TablesError::Full) }
     }
 }
@@ -200,7 +201,7 @@ impl Medium for Memory {
         let _ = state.take(0);
     }
 
-    fn publish(&self, version: &Version) -> Result<(), Unpublished> {
+    fn publish(&self, version: &Version) -> Result<(), PublishError> {
         self.state().published = version.released(&[]);
         Ok(())
     }

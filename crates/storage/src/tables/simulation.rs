@@ -196,18 +196,22 @@ fn run(seed: u64) -> (bool, usize) {
     world.end_readers();
     assert_eq!(world.driver.misfits, 0, "seed {seed}: a merge has exceeded the space");
     if was_full && world.random.chance(1, 2) {
-        world.disk.set_capacity(Some(world.disk.beside()));
+        world.disk.set_capacity(Some(world.disk.external_bytes()));
     }
-    let (before, live_before) = (world.disk.beside(), world.live_bytes());
+    let (before, live_before) = (world.disk.external_bytes(), world.live_bytes());
     world.delete();
     world.driver.rest();
     world.check();
     let (stats, deleted) = (world.driver.tables.stats(), live_before - world.live_bytes());
-    let freed = before.saturating_sub(world.disk.beside());
+    let freed = before.saturating_sub(world.disk.external_bytes());
     assert!(freed >= deleted * 3 / 4, "seed {seed}: {freed} bytes for {deleted}: {stats:?}");
     assert_eq!(world.driver.room, Room::Ample, "seed {seed}: {stats:?}");
     let reserve = world.driver.tables.store().space().reserve;
-    assert_eq!(world.disk.beside(), stats.disk_bytes + reserve, "seed {seed}: a file is left over");
+    assert_eq!(
+        world.disk.external_bytes(),
+        stats.disk_bytes + reserve,
+        "seed {seed}: a file is left over"
+    );
     (was_full, world.jobs_at_once)
 }
 

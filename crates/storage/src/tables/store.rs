@@ -9,7 +9,7 @@
 
 use super::file::{Content, File, Row, id_of, start_of};
 use super::manifest::{Manifest, RUNS_MAX};
-use super::medium::{Medium, Unpublished};
+use super::medium::{Medium, PublishError};
 use super::output::{Counters, Destination, Draft};
 use super::planner::{self, Job, Sizes};
 use super::version::{self, Edit, SortedRun, Version};
@@ -268,8 +268,8 @@ impl Store {
         let is_empty = edit.removed.is_empty() && edit.added.values().all(Vec::is_empty);
         match if is_empty { Ok(()) } else { self.medium.publish(&version) } {
             Ok(()) => draft.keep(),
-            Err(Unpublished::Certainly(error)) => return Err(error),
-            Err(Unpublished::Perhaps(error)) => {
+            Err(PublishError::NotPublished(error)) => return Err(error),
+            Err(PublishError::OutcomeUnknown(error)) => {
                 draft.keep();
                 changes.is_uncertain = true;
                 return Err(error);

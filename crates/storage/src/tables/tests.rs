@@ -327,7 +327,7 @@ fn read_all(path: &std::path::Path) -> Result<BTreeMap<Key, Bytes>, TablesError>
 }
 
 #[test]
-fn a_flipped_bit_names_its_file_and_the_way_out() {
+fn a_flipped_bit_names_its_file_and_the_remedy() {
     let scratch = Scratch::new();
     let tables = LsmTables::create(&scratch.0, TablesOptions::default()).unwrap();
     let run: Rows = (0..60).map(|n| (key(1, n), Some(vec![n as u8; 100].into()))).collect();

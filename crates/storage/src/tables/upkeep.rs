@@ -50,7 +50,7 @@ pub enum Done {
         took: Duration,
     },
     /// A memtable did not fit, or did so only into the reserve.
-    Unfit,
+    FlushDidNotFit,
     /// A merge has ended.
     Merged {
         /// Whether there was room for it.
@@ -306,7 +306,7 @@ impl Upkeep {
         let ingest = || tables.ingest(&mut *ManuallyDrop::new(job.rows.rows()));
         let mut written = ingest();
         if written == Err(TablesError::Full) {
-            self.done.push(Done::Unfit);
+            self.done.push(Done::FlushDidNotFit);
             if self.lend(store, u64::MAX)? > 0 {
                 written = ingest();
             }

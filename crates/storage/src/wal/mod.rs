@@ -54,7 +54,7 @@
 //! then frees segments, which become the reserve again: the log recovers unaided.
 //!
 //! The tables live on the same disk, and only what they hold can leave the log. So when they have
-//! no room either ([`Wal::set_tight`]) the log makes itself small: it keeps no spare beyond the
+//! no room either ([`Wal::set_low_on_space`]) the log makes itself small: it keeps no spare beyond the
 //! reserve, and copies a few entries to the head at once if they are all that keeps a segment. The
 //! same when it lacks the reserve itself: then it may be the log that fills the disk, with segments
 //! that are almost empty, and such a copy may use what is left of the reserve, for it brings more.
@@ -405,7 +405,7 @@ pub struct Wal {
     /// again, since a try writes up to a segment of zeros.
     full_for: u32,
     /// Others need the room on the disk.
-    tight: bool,
+    is_low_on_space: bool,
     spare_names: u64,
     head: Position,
     durable: Position,
@@ -494,8 +494,8 @@ impl Wal {
     }
 
     /// Whether others on the same disk lack room, so that the log should take as little as it can.
-    pub fn set_tight(&mut self, tight: bool) {
-        self.tight = tight;
+    pub fn set_low_on_space(&mut self, is_low_on_space: bool) {
+        self.is_low_on_space = is_low_on_space;
     }
 
     /// Entries of `shard` from `from` on and before `to`, read back from the disk; at least one if
@@ -755,12 +755,12 @@ impl Wal {
 
     /// Spares above this are deleted: only the reserve stays while others need the room.
     fn spares_max(&self) -> usize {
-        if self.tight { 1 } else { self.options.spares_max }
+        if self.is_low_on_space { 1 } else { self.options.spares_max }
     }
 
     /// Deletes a spare that others need more.
     fn give_back(&mut self) -> Result<bool, WalError> {
-        if !self.tight || self.spares.len() <= self.spares_max() {
+        if !self.is_low_on_space || self.spares.len() <= self.spares_max() {
             return Ok(false);
         }
         let spare = self.spares.pop().expect("there are two");
@@ -773,7 +773,7 @@ impl Wal {
     fn give_up(&mut self, file: FileId, path: &str) -> io::Result<()> {
         self.disk.close(file);
         self.disk.remove(path)?;
-        if self.tight { self.disk.sync_dir(WAL_DIRECTORY) } else { Ok(()) }
+        if self.is_low_on_space { self.disk.sync_dir(WAL_DIRECTORY) } else { Ok(()) }
     }
 
     fn spare_name(&mut self) -> String {
@@ -857,7 +857,7 @@ impl Wal {
     fn carry(&mut self) -> Result<bool, WalError> {
         let oldest = self.segments.front().expect("a log has a segment").number;
         let few = self.shards.live(oldest).bytes <= self.options.segment_bytes / FEW_SHARE;
-        let short = self.tight || self.space() == Space::Full;
+        let short = self.is_low_on_space || self.space() == Space::Full;
         let soft = match (few, short) {
             (true, true) => 1,
             (true, false) => self.options.segments_soft.clamp(1, SEGMENTS_FEW),

@@ -88,7 +88,7 @@ impl WriteQueue {
     }
 
     /// Puts records in line; once they are durable, so is their class up to this ticket.
-    pub fn take_up(&mut self, class: IoClass, ticket: u64, records: Vec<Record>) {
+    pub fn enqueue(&mut self, class: IoClass, ticket: u64, records: Vec<Record>) {
         let (queue, bytes_max) = match class {
             IoClass::Normal => (&mut self.waiting, APPEND_BYTES),
             IoClass::Topics => {
@@ -216,11 +216,11 @@ impl WriteQueue {
 
     /// A piece of housekeeping, for a log that takes as little as it can where others lack room
     /// (`tight`). True: there is more to do.
-    pub fn maintain(&mut self, wal: &mut Wal, tight: bool) -> Result<bool, WalError> {
+    pub fn maintain(&mut self, wal: &mut Wal, is_low_on_space: bool) -> Result<bool, WalError> {
         if wal.needs_sync() {
             wal.sync()?;
         }
-        wal.set_tight(tight);
+        wal.set_low_on_space(is_low_on_space);
         let more = wal.maintain()?;
         match wal.space() {
             _ if self.retry_at.is_some() => {}
@@ -369,10 +369,10 @@ mod tests {
     #[test]
     fn the_classes_take_turns_and_topics_are_written_in_slices() {
         let (mut queue, mut wal) = (WriteQueue::with_slices(10_000), empty_log());
-        queue.take_up(IoClass::Topics, 1, vec![entries(TWO, 1, 10_000)]);
+        queue.enqueue(IoClass::Topics, 1, vec![entries(TWO, 1, 10_000)]);
         let mut syncs = Vec::new();
         for ticket in 2..10 {
-            queue.take_up(IoClass::Normal, ticket, vec![entries(ONE, 4 * ticket - 7, 10)]);
+            queue.enqueue(IoClass::Normal, ticket, vec![entries(ONE, 4 * ticket - 7, 10)]);
             let before = wal.stats().written_bytes;
             let written = queue.write(&mut wal, Mono(0)).unwrap();
             syncs.push((written, (wal.stats().written_bytes - before) / 10_000));
@@ -385,8 +385,8 @@ mod tests {
     #[test]
     fn a_few_small_messages_share_the_sync_of_the_other_class() {
         let (mut queue, mut wal) = (WriteQueue::default(), empty_log());
-        queue.take_up(IoClass::Topics, 1, vec![entries(TWO, 1, 100)]);
-        queue.take_up(IoClass::Normal, 2, vec![entries(ONE, 1, 10)]);
+        queue.enqueue(IoClass::Topics, 1, vec![entries(TWO, 1, 100)]);
+        queue.enqueue(IoClass::Normal, 2, vec![entries(ONE, 1, 10)]);
         assert_eq!(queue.write(&mut wal, Mono(0)).unwrap(), [Some(2), Some(1)]);
         assert!(queue.is_empty());
     }

@@ -190,7 +190,7 @@ pub(super) fn open(disk: Box<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
         spares: recovery.spares,
         filling: None,
         full_for: 0,
-        tight: false,
+        is_low_on_space: false,
         spare_names: recovery.spare_names,
         head,
         durable: head,

@@ -476,11 +476,11 @@ fn a_log_makes_itself_small_when_others_need_the_room() {
     settle(&mut wal);
     let before = wal.stats();
     assert!(before.segments == 3 && before.spares > 1, "{before:?}");
-    wal.set_tight(true);
+    wal.set_low_on_space(true);
     settle(&mut wal);
     let after = wal.stats();
     assert_eq!((after.segments, after.spares), (1, 1), "{after:?}");
-    wal.set_tight(false);
+    wal.set_low_on_space(false);
     settle(&mut wal);
     assert_eq!(wal.stats().spares, options().spares);
     let (_, recovered) = reopen(&disk).unwrap();
@@ -512,7 +512,7 @@ fn a_log_that_keeps_its_last_spare_finds_new_room_for_entries() {
     let disk = new_disk();
     let (mut wal, _) = reopen(&disk).unwrap();
     settle(&mut wal);
-    wal.set_tight(true);
+    wal.set_low_on_space(true);
     settle(&mut wal);
     disk.set_capacity(Some(disk.used()));
     // More than the rest of this segment and all of the spare.

@@ -36,7 +36,7 @@ pub fn campaign(wanted: u64) -> Result<Tally, String> {
     format(&folder.0).map_err(|error| error.to_string())?;
     let formatted = record::noted();
     for first in [true, false] {
-        let started = directory::start(&mut RealDisk::new(&folder.0));
+        let started = directory::mark_started(&mut RealDisk::new(&folder.0));
         assert_eq!(started.map_err(|error| error.to_string())?, first);
         drop(Store::open(&folder)?);
     }
@@ -74,7 +74,7 @@ fn verify(folder: &Folder, image: &Image, formatted: bool) -> Result<(), String>
         }
         other => return Err(format!("{other:?}")),
     }
-    directory::start(&mut disk).map_err(|error| error.to_string())?;
+    directory::mark_started(&mut disk).map_err(|error| error.to_string())?;
     let rows = Store::open(folder)?.rows()?;
     if !rows.is_empty() {
         return Err(format!("rows from nowhere: {rows:?}"));

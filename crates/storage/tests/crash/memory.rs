@@ -86,7 +86,7 @@ impl State {
 }
 
 impl Disk for NotedDisk {
-    fn another(&self) -> Box<dyn Disk> {
+    fn new_handle(&self) -> Box<dyn Disk> {
         Box::new(self.clone())
     }
 

@@ -119,7 +119,7 @@ macro_rules! pass_on {
 }
 
 impl Disk for SlowDisk {
-    fn another(&self) -> Box<dyn Disk> {
+    fn new_handle(&self) -> Box<dyn Disk> {
         Box::new(self.clone())
     }
 

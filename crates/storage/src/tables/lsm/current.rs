@@ -3,7 +3,7 @@
 
 use super::{TABLES, corrupt, sync_folder};
 use crate::tables::manifest::{Manifest, Unreadable, XXH3};
-use crate::tables::medium::Unpublished;
+use crate::tables::medium::PublishError;
 use crate::tables::{CHECK_DISK, TablesError, io_error};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
@@ -78,7 +78,7 @@ impl Current {
     }
 
     /// Writes a manifest under the next number, and makes that the current one, durably.
-    pub fn publish(&mut self, content: &[u8]) -> Result<(), Unpublished> {
+    pub fn publish(&mut self, content: &[u8]) -> Result<(), PublishError> {
         let (number, next) = (self.number + 1, self.path.join(NEXT));
         let doing = || format!("publishing the tables in {}", self.path.display());
         let mut pointer = Writer::new();
@@ -92,12 +92,12 @@ impl Current {
         let folder = prepared.map_err(|error| {
             // On a full disk they would be in the way.
             let _ = (fs::remove_file(self.manifest(number)), fs::remove_file(&next));
-            Unpublished::Certainly(io_error(doing(), &error))
+            PublishError::NotPublished(io_error(doing(), &error))
         })?;
         let renamed = fs::rename(&next, self.path.join(CURRENT)).and_then(|()| folder.sync_all());
         renamed.map_err(|error| {
             let error = format!("{error}, and the change may have taken effect; {CHECK_DISK}");
-            Unpublished::Perhaps(TablesError::Io { doing: doing(), error })
+            PublishError::OutcomeUnknown(TablesError::Io { doing: doing(), error })
         })?;
         // If it stays, the next start deletes it.
         let _ = fs::remove_file(self.manifest(self.number));

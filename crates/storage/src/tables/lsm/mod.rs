@@ -15,7 +15,7 @@ mod table;
 
 use super::file::{File, Listed};
 use super::manifest::{Manifest, RUNS_MAX};
-use super::medium::{FileWriter, Medium, Unpublished};
+use super::medium::{FileWriter, Medium, PublishError};
 use super::planner::{self, Situation, Urgency};
 use super::version::Version;
 use super::{Store, Tables, TablesError, TablesOptions, io_error};
@@ -57,7 +57,9 @@ impl LsmTables {
         created.map_err(|error| io_error(doing(), &error))?;
         match Current::none(path).publish(&Manifest::encode(&Version::default())) {
             Ok(()) => LsmTables::open(path, options),
-            Err(Unpublished::Certainly(error) | Unpublished::Perhaps(error)) => Err(error),
+            Err(PublishError::NotPublished(error) | PublishError::OutcomeUnknown(error)) => {
+                Err(error)
+            }
         }
     }
 
@@ -137,7 +139,7 @@ impl Medium for Folder {
         self.files.remove(id);
     }
 
-    fn publish(&self, version: &Version) -> Result<(), Unpublished> {
+    fn publish(&self, version: &Version) -> Result<(), PublishError> {
         lock(&self.current).publish(&Manifest::encode(version))
     }
 

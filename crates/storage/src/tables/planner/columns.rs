@@ -132,9 +132,17 @@ impl<'a> Columns<'a> {
         let (mut upper, mut garbage) = (0.0, 0.0);
         let column = |(file, step): (&std::sync::Arc<File>, (f64, f64))| {
             (upper, garbage) = (upper + step.0, garbage + step.1);
-            let [sunk, freed] = [upper, garbage].map(|it| (it * file.bytes as f64).round() as u64);
-            let bytes = file.bytes + sunk;
-            (bytes, if builder.is_busy(file) { 0.0 } else { score(freed.min(bytes), sunk, bytes) })
+            let [moved_down, freed] =
+                [upper, garbage].map(|it| (it * file.bytes as f64).round() as u64);
+            let bytes = file.bytes + moved_down;
+            (
+                bytes,
+                if builder.is_busy(file) {
+                    0.0
+                } else {
+                    score(freed.min(bytes), moved_down, bytes)
+                },
+            )
         };
         let all = ruler.base.files.iter().zip(steps).map(column).collect();
         Columns { ruler, all, job_bytes: builder.budget(builder.sizes.base_job) }

@@ -46,7 +46,7 @@ pub struct Job {
     /// About how many of those it does not write again.
     pub(in crate::tables) freed: u64,
     /// About how many bytes come from the upper runs into the target.
-    pub(super) sunk: u64,
+    pub(super) moved_down: u64,
 }
 
 impl Job {
@@ -234,7 +234,7 @@ impl<'a> Builder<'a> {
     fn may_run(&self, job: &Job) -> bool {
         let held = job.merged.iter().flat_map(|(_, files)| files);
         let held = held.filter(|file| self.situation.held.contains(&file.id())).map(|it| it.bytes);
-        let takes_space = held.sum::<u64>() > job.freed + self.sizes.trifle / 4;
+        let takes_space = held.sum::<u64>() > job.freed + self.sizes.negligible / 4;
         let is_hindered = self.situation.urgency == Urgency::Full && takes_space
             || job.members().any(|(_, file)| self.is_busy(file))
             || self.situation.running.iter().any(|running| running.meets(job));
@@ -271,7 +271,7 @@ impl<'a> Builder<'a> {
             reach = reach.max(Some(&file.last));
             let (bytes, garbage) = self.weigh(file, &job.range, is_into_base);
             let is_upper = *run != job.target();
-            job.sunk += if is_upper { bytes } else { 0 };
+            job.moved_down += if is_upper { bytes } else { 0 };
             let is_small = file.summary.row_bytes < job.target_sizes.at_data_id / 2;
             let stays_whole = !is_upper || file.is_inside(&job.range);
             if is_alone && stays_whole && garbage == 0 && !is_small {
@@ -324,7 +324,7 @@ impl<'a> Builder<'a> {
             upper_sizes: self.sizes.upper_files,
             cost: 0,
             freed: 0,
-            sunk: 0,
+            moved_down: 0,
         }
     }
 

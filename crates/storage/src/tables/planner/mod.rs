@@ -142,7 +142,7 @@ pub(super) struct Sizes {
     /// Room for merging one file of the base.
     pub smallest_merge: u64,
     /// So much costs next to nothing to rewrite.
-    trifle: u64,
+    negligible: u64,
     /// So much garbage is no reason for a merge while writes go on.
     slack: u64,
 }
@@ -165,7 +165,7 @@ impl Sizes {
             short_job: 4 * file_bytes_max,
             long_merge: 128 * file_bytes_max,
             smallest_merge: 4 * base,
-            trifle: file_bytes_max / 64,
+            negligible: file_bytes_max / 64,
             slack: file_bytes_max / 4,
         }
     }
@@ -180,7 +180,7 @@ pub(super) fn plan(version: &Version, situation: &Situation) -> Option<Job> {
         .or_else(|| merge_tier(&builder))
         .or_else(|| builder.survey())
         .or_else(|| merge_into_base(&builder))
-        .or_else(|| sink_garbage(&builder))
+        .or_else(|| move_tombstones_down(&builder))
         .or_else(|| merge_smallest(&builder))
         .map(|job| builder.complete(job))
 }
@@ -237,7 +237,8 @@ fn move_to_base(builder: &Builder) -> Option<Job> {
             let range = KeyRange { start: first.first.clone(), end: last.extent().end };
             // A file of the base that reaches over the range is cut in two.
             let job = builder.piece(at..=base, &range)?;
-            (job.sunk >= builder.sizes.base_files.at_data_id && job.cost < job.sunk).then_some(job)
+            (job.moved_down >= builder.sizes.base_files.at_data_id && job.cost < job.moved_down)
+                .then_some(job)
         })
     })
 }
@@ -245,18 +246,19 @@ fn move_to_base(builder: &Builder) -> Option<Job> {
 /// Rule 3. Only the keys that the newer runs cover are compared, so a merge that has begun at one end
 /// goes on with the same runs, although these shrink and the oldest grows.
 fn merge_tier(builder: &Builder) -> Option<Job> {
-    let (runs, trifle) = (&builder.version.runs, builder.sizes.trifle);
+    let (runs, negligible) = (&builder.version.runs, builder.sizes.negligible);
     let sizes = |window: &RangeInclusive<usize>| {
         let range = builder.extent_of_newer(window);
-        runs[window.clone()].iter().map(move |run| run.bytes_in(&range).max(trifle))
+        runs[window.clone()].iter().map(move |run| run.bytes_in(&range).max(negligible))
     };
     let is_tier = |window: &RangeInclusive<usize>| growth(sizes(window)) >= TIER_GROWTH;
     // Merges into the base leave holes, so runs that are alike on the whole need not be so in a piece.
     let is_even = |job: &Job| {
         let sizes = job.merged.iter().map(|(_, files)| files.iter().map(|file| file.bytes).sum());
-        job.sunk > 0 && (job.cost <= TIER_RUNS as u64 * trifle || growth(sizes) >= PIECE_GROWTH)
+        job.moved_down > 0
+            && (job.cost <= TIER_RUNS as u64 * negligible || growth(sizes) >= PIECE_GROWTH)
     };
-    let is_wide = |job: &Job| job.sunk > 0 && 2 * job.sunk >= job.cost;
+    let is_wide = |job: &Job| job.moved_down > 0 && 2 * job.moved_down >= job.cost;
     // Narrow pieces of many runs leave many small files, for which a full disk has no room.
     let is_good =
         |job: &Job| is_even(job) && (builder.situation.urgency != Urgency::Full || is_wide(job));
@@ -290,15 +292,15 @@ fn merge_into_base(builder: &Builder) -> Option<Job> {
         }
         urgency => urgency.cost_per_byte(),
     };
-    let allowance = if situation.urgency == Urgency::Busy { 0 } else { sizes.trifle };
+    let allowance = if situation.urgency == Urgency::Busy { 0 } else { sizes.negligible };
     // A job is worth its cost if this is at least 1.
-    let score = |freed: u64, sunk: u64, cost: u64| {
+    let score = |freed: u64, moved_down: u64, cost: u64| {
         let for_garbage = if freed > 0 { freed * cost_per_byte + allowance } else { 0 };
         let for_order = match situation.urgency {
             // Trifles are left to the tiers.
-            _ if sunk <= sizes.trifle => 0,
-            Urgency::Busy => 2 * sunk,
-            Urgency::Idle | Urgency::Purge => 4 * sunk,
+            _ if moved_down <= sizes.negligible => 0,
+            Urgency::Busy => 2 * moved_down,
+            Urgency::Idle | Urgency::Purge => 4 * moved_down,
             Urgency::Full => 0,
         };
         for_garbage.max(for_order) as f64 / cost.max(1) as f64
@@ -310,7 +312,8 @@ fn merge_into_base(builder: &Builder) -> Option<Job> {
             let jobs = (0..=base).filter_map(|newest| builder.piece(newest..=base, &range));
             let jobs = Vec::from_iter(jobs);
             let end = jobs.iter().filter_map(|job| job.range.end.clone()).min();
-            let scored = jobs.into_iter().map(|job| (score(job.freed, job.sunk, job.cost), job));
+            let scored =
+                jobs.into_iter().map(|job| (score(job.freed, job.moved_down, job.cost), job));
             let best = scored.reduce(|best, next| if next.0 > best.0 { next } else { best })?;
             if best.0 >= 1.0 {
                 return Some(best.1);
@@ -322,7 +325,7 @@ fn merge_into_base(builder: &Builder) -> Option<Job> {
 }
 
 /// Rule 6. A step frees little by itself, but each one brings the tombstones nearer to their rows.
-fn sink_garbage(builder: &Builder) -> Option<Job> {
+fn move_tombstones_down(builder: &Builder) -> Option<Job> {
     let (runs, situation) = (&builder.version.runs, builder.situation);
     let garbage = garbage_bytes(builder.version, situation.dead);
     let is_worth = garbage * Urgency::Full.cost_per_byte() >= builder.version.bytes();
