@@ -59,7 +59,7 @@ impl Claim {
     }
 
     /// The same owner on a connection of its own, where no call takes longer than this.
-    pub(crate) fn again(&self, timeout: Duration) -> Claim {
+    pub(crate) fn on_new_connection(&self, timeout: Duration) -> Claim {
         let options = Options { timeout, ..self.options.clone() };
         let (name, owner) = (self.name.clone(), self.owner.clone());
         Claim { client: Client::new(options.clone()), options, name, owner, ..*self }

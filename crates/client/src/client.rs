@@ -84,7 +84,7 @@ impl Client {
         let before = self.number(command);
         let deadline = Instant::now() + timeout;
         let first = self.attempt(command, &before, deadline);
-        self.conclude(command, &before, deadline, first)
+        self.retry(command, &before, deadline, first)
     }
 
     /// Carries out commands that do not depend on each other's order, all on their way at once.
@@ -95,7 +95,7 @@ impl Client {
         let first = self.attempt_all(commands, &before, deadline);
         let mut results = Vec::with_capacity(commands.len());
         for ((command, before), first) in commands.iter().zip(&before).zip(first) {
-            results.push(self.conclude(command, before, deadline, first));
+            results.push(self.retry(command, before, deadline, first));
         }
         results
     }
@@ -116,7 +116,7 @@ impl Client {
     }
 
     /// Goes on after the first attempt until there is an outcome or the time is over.
-    fn conclude(
+    fn retry(
         &mut self,
         command: &Command,
         before: &[Bytes],
@@ -132,7 +132,7 @@ impl Client {
         loop {
             match result {
                 Ok(value) => return Ok(value),
-                Err(Failure::Final(error)) => return Err(self.blame(open, error)),
+                Err(Failure::Final(error)) => return Err(self.final_error(open, error)),
                 Err(Failure::Unreachable) => unreachable += 1,
                 Err(Failure::NotDone) => unreachable = 0,
                 // Whether a read was carried out makes no difference: nothing was done by it.
@@ -153,7 +153,7 @@ impl Client {
             let timeout = Instant::now() + backoff.pause >= deadline;
             if stop || gone || timeout {
                 let error = Error::NotDone { tried: self.tried(), timeout: timeout && !gone };
-                return Err(self.blame(open, error));
+                return Err(self.final_error(open, error));
             }
             // The first walk past the other endpoints is not slowed down.
             if unreachable == 0 || unreachable >= self.failures.len() {
@@ -164,11 +164,11 @@ impl Client {
     }
 
     /// The error to report: what happened last, unless an earlier attempt may have succeeded.
-    fn blame(&self, open: Option<(String, String)>, error: Error) -> Error {
+    fn final_error(&self, open: Option<(String, String)>, error: Error) -> Error {
         match (open, error) {
             (None, error) => error,
             // The session's memory of this number gave a definite answer.
-            (Some(_), error @ Error::Refused { .. }) if !forgets(&error) => error,
+            (Some(_), error @ Error::Refused { .. }) if !is_session_gone(&error) => error,
             (Some((sent_to, reason)), _) => Error::Unknown { sent_to, reason, tried: self.tried() },
         }
     }
@@ -187,15 +187,15 @@ impl Client {
         let is_in_doubt =
             !may_repeat && self.connection.is_none() || silent::is_known(self.endpoint());
         if is_in_doubt && self.options.is_silent(self.endpoint()) {
-            self.lose(Lost::TimedOut.into_reason());
+            self.fail_over(Lost::TimedOut.into_reason());
             return Err(Failure::Unreachable);
         }
         let connection = self.connect(deadline)?;
         let reply = connection.send(&bytes, deadline).and_then(|()| match may_repeat {
-            true => connection.receive_or_leave(deadline),
+            true => connection.receive_unless_silent(deadline),
             false => connection.receive(deadline),
         });
-        self.judge(reply)
+        self.classify(reply)
     }
 
     /// Sends all of `commands` at once and then reads their replies.
@@ -214,12 +214,14 @@ impl Client {
             Err(_) => return commands.iter().map(|_| Err(Failure::NotDone)).collect(),
         };
         // Of a batch that left in part, some commands may have left whole.
-        let mut lost = sent.err().map(|lost| self.lose(lost.into_reason()));
+        let mut lost = sent.err().map(|lost| self.fail_over(lost.into_reason()));
         let mut results = Vec::with_capacity(commands.len());
         let may_repeat = commands.iter().all(Command::may_repeat);
         for _ in commands {
             let reply = match (&mut self.connection, &lost) {
-                (Some(connection), None) if may_repeat => connection.receive_or_leave(deadline),
+                (Some(connection), None) if may_repeat => {
+                    connection.receive_unless_silent(deadline)
+                }
                 (Some(connection), None) => connection.receive(deadline),
                 _ => {
                     let (sent_to, reason) = lost.clone().unwrap_or_default();
@@ -227,7 +229,7 @@ impl Client {
                     continue;
                 }
             };
-            let result = self.judge(reply);
+            let result = self.classify(reply);
             if let (None, Err(Failure::Open { sent_to, reason })) = (&self.connection, &result) {
                 lost = Some((sent_to.clone(), reason.clone()));
             }
@@ -248,7 +250,7 @@ impl Client {
                     return Err(Failure::Final(Error::Denied { endpoint, message }));
                 }
                 Err(Unusable::Unreachable(reason)) => {
-                    self.lose(reason);
+                    self.fail_over(reason);
                     return Err(Failure::Unreachable);
                 }
             }
@@ -257,36 +259,36 @@ impl Client {
     }
 
     /// What a reply, or its absence, says about its request.
-    fn judge(&mut self, reply: Result<Value, Lost>) -> Result<Value, Failure> {
+    fn classify(&mut self, reply: Result<Value, Lost>) -> Result<Value, Failure> {
         match reply {
-            Ok(Value::Error(text)) => Err(self.judge_error(&text)),
+            Ok(Value::Error(text)) => Err(self.classify_error(&text)),
             Ok(value) => Ok(value),
             Err(Lost::BeforeSent(reason)) => {
-                self.lose(reason);
+                self.fail_over(reason);
                 Err(Failure::NotDone)
             }
             Err(lost @ (Lost::AfterSent(_) | Lost::TimedOut)) => {
-                let (sent_to, reason) = self.lose(lost.into_reason());
+                let (sent_to, reason) = self.fail_over(lost.into_reason());
                 Err(Failure::Open { sent_to, reason })
             }
         }
     }
 
-    fn judge_error(&mut self, text: &str) -> Failure {
+    fn classify_error(&mut self, text: &str) -> Failure {
         let failure = Failure::of(self.endpoint(), text);
         match failure {
             Failure::NotDone if ErrorCode::of(text) == ErrorCode::TryAgain => {
                 self.failures[self.at] = Some(text.to_owned())
             }
             // A node that sees no quorum may be cut off while another is not.
-            Failure::NotDone => drop(self.lose(text.to_owned())),
+            Failure::NotDone => drop(self.fail_over(text.to_owned())),
             _ => {}
         }
         failure
     }
 
     /// Drops the connection, remembers why, and turns to the next endpoint. Returns where it was.
-    fn lose(&mut self, reason: String) -> (String, String) {
+    fn fail_over(&mut self, reason: String) -> (String, String) {
         let endpoint = self.endpoint().to_owned();
         self.failures[self.at] = Some(reason.clone());
         self.connection = None;
@@ -301,6 +303,6 @@ impl Client {
 }
 
 /// Whether a refusal only says that the session can no longer tell.
-fn forgets(error: &Error) -> bool {
+fn is_session_gone(error: &Error) -> bool {
     error.code() == Some(ErrorCode::NoSession)
 }

@@ -19,7 +19,7 @@ pub(crate) struct Connection {
     /// Bytes received and not yet read as replies.
     received: Replies,
     /// Its endpoint and the client's options, if there are other endpoints to turn to.
-    way_out: Option<Box<(String, Options)>>,
+    failover: Option<Box<(String, Options)>>,
 }
 
 /// How far a lost request got.
@@ -63,9 +63,9 @@ impl Connection {
     ) -> Result<Connection, Unusable> {
         let connected_by = deadline.min(Instant::now() + options.connect_timeout);
         let stream = reach(endpoint, options, connected_by).map_err(Unusable::Unreachable)?;
-        let way_out =
+        let failover =
             (options.endpoints.len() > 1).then(|| (endpoint.into(), options.clone()).into());
-        let mut connection = Connection { stream, received: Replies::default(), way_out };
+        let mut connection = Connection { stream, received: Replies::default(), failover };
         if let Some(login) = &options.login() {
             match connection.ask(login, deadline)? {
                 // Whoever knows a password may also ask a cluster that has none.
@@ -102,7 +102,8 @@ impl Connection {
     pub fn is_silent(endpoint: &str, options: &Options, deadline: Instant) -> bool {
         // This command needs no login.
         let answered = reach(endpoint, options, deadline).is_ok_and(|stream| {
-            let mut connection = Connection { stream, received: Replies::default(), way_out: None };
+            let mut connection =
+                Connection { stream, received: Replies::default(), failover: None };
             connection.ask(&Command::read(["QUIT"]), deadline).is_ok()
         });
         !answered && Instant::now() + EARLY >= deadline
@@ -126,7 +127,7 @@ impl Connection {
     pub fn ask(&mut self, command: &Command, deadline: Instant) -> Result<Value, Unusable> {
         let mut bytes = Vec::new();
         command.encode(&[], &mut bytes);
-        let reply = self.send(&bytes, deadline).and_then(|()| self.receive_or_leave(deadline));
+        let reply = self.send(&bytes, deadline).and_then(|()| self.receive_unless_silent(deadline));
         reply.map_err(|lost| Unusable::Unreachable(lost.into_reason()))
     }
 
@@ -163,13 +164,13 @@ impl Connection {
     }
 
     /// The next reply to a request that can be sent elsewhere if this node is [`silent`].
-    pub fn receive_or_leave(&mut self, deadline: Instant) -> Result<Value, Lost> {
-        while let Some(patience) = self.way_out.as_ref().map(|it| it.1.connect_timeout) {
+    pub fn receive_unless_silent(&mut self, deadline: Instant) -> Result<Value, Lost> {
+        while let Some(patience) = self.failover.as_ref().map(|it| it.1.connect_timeout) {
             match self.receive(deadline.min(Instant::now() + patience)) {
                 Err(Lost::TimedOut) if Instant::now() < deadline => {}
                 reply => return reply,
             }
-            if self.way_out.as_ref().is_some_and(|it| silent::check(&it.0, &it.1, deadline)) {
+            if self.failover.as_ref().is_some_and(|it| silent::check(&it.0, &it.1, deadline)) {
                 return self.receive(Instant::now() + EARLY);
             }
         }

@@ -105,7 +105,7 @@ impl Ids {
             if self.strict {
                 return self.ask_for_each(count);
             }
-            self.hear(None)?;
+            self.receive_refill(None)?;
             let now = self.now();
             match self.take(now, count) {
                 Ok(run) => {
@@ -114,7 +114,7 @@ impl Ids {
                 }
                 Err(Short::Stock) => {
                     self.request_refill(now);
-                    self.hear(Some(deadline))?;
+                    self.receive_refill(Some(deadline))?;
                 }
                 Err(Short::Clock { ms }) => {
                     let wait = Duration::from_millis(ms);
@@ -153,7 +153,7 @@ impl Ids {
     }
 
     /// Takes in what came of a refill, and waits for it if there is a deadline.
-    fn hear(&mut self, deadline: Option<Instant>) -> Result<(), Error> {
+    fn receive_refill(&mut self, deadline: Option<Instant>) -> Result<(), Error> {
         let Some(helper) = self.helper.as_mut().filter(|helper| helper.asked) else {
             return Ok(());
         };
@@ -198,9 +198,9 @@ impl Ids {
         // Asking again leaves a gap at worst.
         let range = Command::repeatable([Bytes::from_static(b"ID.RANGE"), self.namespace.clone()])
             .word(count.to_string());
-        match supply(&client.call(&range).map_err(certain)?)? {
+        match supply(&client.call(&range).map_err(as_not_done)?)? {
             Supply::Range { first, count } => Ok(Run::of_numbers(first, count)),
-            Supply::Worker { .. } => Err(strange("a worker where numbers were expected")),
+            Supply::Worker { .. } => Err(unexpected_reply("a worker where numbers were expected")),
         }
     }
 }
@@ -234,15 +234,15 @@ fn ask(client: &mut Client, namespace: &Bytes, refill: Refill) -> Result<Answer,
         Err(error) if error.code() == Some(ErrorCode::NoLease) => Ok(Answer::LeaseLost),
         // It is there from the first id on that any node made of it.
         Err(error) if error.code() == Some(ErrorCode::NoNamespace) && namespace == DEFAULT => {
-            client.call(&Command::repeatable(["ID.NEXT"])).map_err(certain)?;
+            client.call(&Command::repeatable(["ID.NEXT"])).map_err(as_not_done)?;
             ask(client, namespace, refill)
         }
-        Err(error) => Err(certain(error)),
+        Err(error) => Err(as_not_done(error)),
     }
 }
 
 /// What may have been given out and was not heard of is nobody's: no id was made.
-fn certain(error: Error) -> Error {
+fn as_not_done(error: Error) -> Error {
     match error {
         Error::Unknown { sent_to, reason, mut tried } => {
             tried.retain(|attempt| attempt.endpoint != sent_to);
@@ -272,10 +272,10 @@ fn supply(value: &Value) -> Result<Supply, Error> {
             recipe: Recipe::decode(recipe).ok()?,
         })
     };
-    range().or_else(worker).ok_or_else(|| strange(&format!("{value:?}")))
+    range().or_else(worker).ok_or_else(|| unexpected_reply(&format!("{value:?}")))
 }
 
-fn strange(seen: &str) -> Error {
+fn unexpected_reply(seen: &str) -> Error {
     let message = format!("the server answered with {seen}: is its version another one?");
     Error::Refused { code: "ERR".into(), message }
 }

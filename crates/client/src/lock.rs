@@ -90,7 +90,8 @@ impl Lock {
         let Some(grant) = claim.acquire(how.wait)? else { return Ok(None) };
         let expiry =
             Arc::new(Expiry { until: Mutex::new(grant.until), lost: AtomicBool::new(false) });
-        let renewal = Some(keep(claim.again(how.lease / 3), how.lease, &expiry));
+        let renewal =
+            Some(spawn_renewal(claim.on_new_connection(how.lease / 3), how.lease, &expiry));
         Ok(Some(Lock { claim, fence: grant.fence, expiry, renewal }))
     }
 
@@ -133,7 +134,11 @@ impl Drop for Lock {
 }
 
 /// Renews the lease three times in its time, until the sender goes.
-fn keep(mut claim: Claim, lease: Duration, expiry: &Arc<Expiry>) -> (Sender<()>, JoinHandle<()>) {
+fn spawn_renewal(
+    mut claim: Claim,
+    lease: Duration,
+    expiry: &Arc<Expiry>,
+) -> (Sender<()>, JoinHandle<()>) {
     let (stop, stopped) = channel();
     let expiry = Arc::clone(expiry);
     let thread = spawn(move || {

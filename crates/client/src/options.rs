@@ -64,7 +64,7 @@ impl Options {
 
     /// The TLS configuration for another port of the node `host`, and the name to expect there.
     pub fn tls_for(&self, host: &str) -> Result<(Arc<ClientConfig>, ServerName<'static>), String> {
-        crate::stream::terms(host, self.ca_file.as_deref(), self.certificate.as_ref())
+        crate::stream::tls_settings(host, self.ca_file.as_deref(), self.certificate.as_ref())
     }
 
     /// How long one endpoint may take to connect and log in. A busy node can need seconds to hash a

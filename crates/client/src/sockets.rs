@@ -89,10 +89,10 @@ async fn reach(options: Arc<Options>, endpoint: &str) -> io::Result<Box<dyn Line
     };
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
     // It reads files.
-    let terms = tokio::task::spawn_blocking(move || {
-        stream::terms(&host, options.ca_file.as_deref(), options.certificate.as_ref())
+    let settings = tokio::task::spawn_blocking(move || {
+        stream::tls_settings(&host, options.ca_file.as_deref(), options.certificate.as_ref())
     });
-    let (config, name) = terms.await?.map_err(io::Error::other)?;
+    let (config, name) = settings.await?.map_err(io::Error::other)?;
     let stream = TlsConnector::from(config).connect(name, stream).await?;
     Ok(Box::new(Socket { stream, unsent: VecDeque::new() }))
 }

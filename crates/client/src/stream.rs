@@ -67,14 +67,14 @@ pub fn secure(
     ca: Option<&Path>,
     own: Option<&(PathBuf, PathBuf)>,
 ) -> std::result::Result<Stream, String> {
-    let (config, name) = terms(host, ca, own)?;
+    let (config, name) = tls_settings(host, ca, own)?;
     let connection = ClientConnection::new(config, name);
     let connection = connection.map_err(|error| error.to_string())?;
     Ok(Stream::Tls(Box::new(StreamOwned::new(connection, socket))))
 }
 
 /// Whom a connection trusts, who it is, and whom it expects.
-pub(crate) fn terms(
+pub(crate) fn tls_settings(
     host: &str,
     ca: Option<&Path>,
     own: Option<&(PathBuf, PathBuf)>,

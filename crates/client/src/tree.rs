@@ -332,7 +332,7 @@ impl TreeClient {
         let deadline = Instant::now() + self.timeout;
         loop {
             let frame = self.frame(deadline).map_err(TreeError::Lost)?;
-            let Some((xid, error, mut body)) = self.sort(frame).map_err(malformed)? else {
+            let Some((xid, error, mut body)) = self.dispatch(frame).map_err(malformed)? else {
                 continue;
             };
             if xid != self.xid {
@@ -346,7 +346,7 @@ impl TreeClient {
     }
 
     /// Keeps a frame that is an event; of an answer its number, its error and the rest.
-    fn sort(&mut self, mut frame: Reader) -> Result<Option<(i32, i32, Reader)>, Malformed> {
+    fn dispatch(&mut self, mut frame: Reader) -> Result<Option<(i32, i32, Reader)>, Malformed> {
         let (xid, _zxid, error) = (frame.int()?, frame.long()?, frame.int()?);
         if xid != -1 {
             return Ok(Some((xid, error, frame)));

@@ -20,18 +20,18 @@ use std::time::{Duration, Instant};
 pub struct Redlock {
     keys: Vec<Key>,
     /// Where releases are heard of: any will do, since they are published on all.
-    bells: Vec<ReleaseChannel>,
+    releases: Vec<ReleaseChannel>,
     /// Whether the servers turned out to have the same keys.
-    together: bool,
+    share_keys: bool,
 }
 
 /// No server is waited for longer, or one that is gone would use up the lease.
-const PATIENCE: Duration = Duration::from_millis(200);
+const TIMEOUT: Duration = Duration::from_millis(200);
 /// Those who hear of a release at the same time try again at different ones: who would share the servers
 /// with others has none.
-const SCATTER: Duration = Duration::from_millis(10);
+const JITTER_MAX: Duration = Duration::from_millis(10);
 /// Who can hear of nothing tries again after so long.
-const AGAIN: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(100);
 
 impl Redlock {
     /// The lock `name` on these servers, for a new owner. Nothing is asked yet.
@@ -40,7 +40,7 @@ impl Redlock {
     ///
     /// If there are no servers, or some options have no endpoint.
     pub fn new(servers: &[Options], name: &str) -> Redlock {
-        Redlock::with_patience(servers, name, PATIENCE)
+        Redlock::with_patience(servers, name, TIMEOUT)
     }
 
     /// The same for servers that may need more than 200 ms to answer. It should be little beside the lease.
@@ -58,8 +58,8 @@ impl Redlock {
         };
         let (servers, owner): (Vec<_>, _) = (servers.iter().map(hurried).collect(), owner());
         let keys = servers.iter().map(|options| Key::new(options, name, &owner)).collect();
-        let bells = servers.iter().map(|options| ReleaseChannel::new(options, name)).collect();
-        Redlock { keys, bells, together: false }
+        let releases = servers.iter().map(|options| ReleaseChannel::new(options, name)).collect();
+        Redlock { keys, releases, share_keys: false }
     }
 
     /// Asks all servers at once.
@@ -92,7 +92,7 @@ impl Redlock {
         let asked = Instant::now();
         let found = self.all(|key| key.take(lease));
         let until = end(asked, lease);
-        self.together = found.contains(&Ok(Found::Set)) && found.contains(&Ok(Found::Mine));
+        self.share_keys = found.contains(&Ok(Found::Set)) && found.contains(&Ok(Found::Mine));
         let mine = |found: &Found| matches!(found, Found::Set | Found::Mine);
         let answers: Vec<_> =
             found.into_iter().map(|found| found.as_ref().map(mine).map_err(Clone::clone)).collect();
@@ -116,11 +116,13 @@ impl Backend for Redlock {
                 return Ok(None);
             }
             let chance = RandomState::new().hash_one(0);
-            let at = chance as usize % self.bells.len();
-            if self.bells[at].wait(left.min(AGAIN)).is_err() {
-                thread::sleep(left.min(AGAIN));
+            let at = chance as usize % self.releases.len();
+            if self.releases[at].wait(left.min(POLL)).is_err() {
+                thread::sleep(left.min(POLL));
             }
-            thread::sleep(SCATTER.mul_f64((chance >> 32) as f64 / f64::from(u32::MAX)).min(left));
+            thread::sleep(
+                JITTER_MAX.mul_f64((chance >> 32) as f64 / f64::from(u32::MAX)).min(left),
+            );
         }
     }
 
@@ -132,6 +134,6 @@ impl Backend for Redlock {
 
     fn leave(&mut self) -> Result<bool, Error> {
         let answers = self.all(Key::leave);
-        if self.together { Ok(answers.contains(&Ok(true))) } else { self.most(&answers) }
+        if self.share_keys { Ok(answers.contains(&Ok(true))) } else { self.most(&answers) }
     }
 }

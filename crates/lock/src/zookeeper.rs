@@ -26,9 +26,9 @@ const ROOT: &str = "/locks";
 pub struct ZooKeeper {
     endpoints: Vec<String>,
     /// The lock's own node.
-    line: String,
+    parent: String,
     /// How this owner's node begins: its name, and whether it writes.
-    mark: String,
+    prefix: String,
     shared: bool,
     session: Option<TreeClient>,
     /// This owner's node, while it has one.
@@ -49,8 +49,8 @@ impl ZooKeeper {
     fn of(endpoints: &[String], name: &str, shared: bool) -> ZooKeeper {
         ZooKeeper {
             endpoints: endpoints.to_vec(),
-            line: format!("{ROOT}/{}", escaped(name)),
-            mark: format!("{}-{}-", owner(), if shared { "read" } else { "write" }),
+            parent: format!("{ROOT}/{}", escaped(name)),
+            prefix: format!("{}-{}-", owner(), if shared { "read" } else { "write" }),
             shared,
             session: None,
             node: None,
@@ -78,19 +78,19 @@ impl ZooKeeper {
     }
 
     /// Stands in line. A node that was made though its answer was lost is found again.
-    fn stand(&mut self) -> Result<String, Failed> {
-        let path = format!("{}/{}", self.line, self.mark);
-        let (line, mark) = (self.line.clone(), self.mark.clone());
+    fn join_queue(&mut self) -> Result<String, Failed> {
+        let path = format!("{}/{}", self.parent, self.prefix);
+        let (parent, prefix) = (self.parent.clone(), self.prefix.clone());
         let mut first = true;
         self.ask(|session| {
             if !std::mem::take(&mut first) {
-                let names = match session.children(&line) {
+                let names = match session.children(&parent) {
                     // Nobody ever stood here: the connection was lost before the line was made.
                     Err(TreeError::Refused(code::NO_NODE)) => Vec::new(),
                     names => names?,
                 };
-                if let Some(name) = names.iter().find(|name| name.starts_with(&mark)) {
-                    return Ok(format!("{line}/{name}"));
+                if let Some(name) = names.iter().find(|name| name.starts_with(&prefix)) {
+                    return Ok(format!("{parent}/{name}"));
                 }
             }
             let create = |session: &mut TreeClient| {
@@ -98,7 +98,7 @@ impl ZooKeeper {
             };
             match create(session) {
                 Err(TreeError::Refused(code::NO_NODE)) => {
-                    for path in [ROOT, &line] {
+                    for path in [ROOT, &parent] {
                         match session.create(path, b"", &[Acl::open()], Mode::Persistent) {
                             Err(TreeError::Refused(code::NODE_EXISTS)) => {}
                             made => drop(made?),
@@ -113,15 +113,15 @@ impl ZooKeeper {
 
     /// Whom this owner waits for: the node before it, or before a reader the last writer.
     fn before(&mut self, node: &str) -> Result<Option<String>, Failed> {
-        let line = self.line.clone();
-        let mut names = self.ask(|session| session.children(&line))?;
+        let parent = self.parent.clone();
+        let mut names = self.ask(|session| session.children(&parent))?;
         names.sort_by_key(|name| number(name));
         let me = names.iter().position(|name| node.ends_with(name.as_str()));
         // Somebody deleted it by hand.
         let me = me.ok_or(Failed::Expired)?;
         let mut others = names[..me].iter().rev();
         let other = others.find(|name| !self.shared || !name.contains("-read-"));
-        Ok(other.map(|name| format!("{line}/{name}")))
+        Ok(other.map(|name| format!("{parent}/{name}")))
     }
 
     /// Waits for its turn. Whether that came before the deadline.
@@ -152,11 +152,11 @@ impl ZooKeeper {
         // Who lost the server for a while keeps its place.
         let node = match self.node.clone() {
             Some(node) => node,
-            None => self.stand()?,
+            None => self.join_queue()?,
         };
         self.node = Some(node.clone());
         if !self.wait(&node, deadline)? {
-            self.leave_line()?;
+            self.leave_queue()?;
             return Ok(None);
         }
         let (asked, stat) = (Instant::now(), self.ask(|session| session.exists(&node))?);
@@ -165,7 +165,7 @@ impl ZooKeeper {
     }
 
     /// Deletes this owner's node, if there is one. Whether it was there.
-    fn leave_line(&mut self) -> Result<bool, Failed> {
+    fn leave_queue(&mut self) -> Result<bool, Failed> {
         let Some(node) = self.node.clone() else { return Ok(false) };
         let mut sent = false;
         let left = self.ask(|session| match session.delete(&node, -1) {
@@ -232,7 +232,7 @@ impl Backend for ZooKeeper {
     }
 
     fn leave(&mut self) -> Result<bool, Error> {
-        match self.leave_line() {
+        match self.leave_queue() {
             Ok(left) => Ok(left),
             Err(Failed::Expired) => Ok(false),
             Err(Failed::Other(error)) => Err(error),

@@ -130,7 +130,7 @@ impl Pool {
         let line = until(&*self.world, deadline, self.world.connect(endpoint)).await;
         let line =
             line.unwrap_or_else(|| Err("no connection in time".into())).map_err(|reason| {
-                self.leave(endpoint, &reason);
+                self.fail_over(endpoint, &reason);
                 Failure::Unreachable
             })?;
         let conn = Conn { line, endpoint, received: Replies::default() };
@@ -150,7 +150,7 @@ impl Pool {
                 Failure::Final(Error::Denied { .. }) => return Err(failure),
                 // This node may have too many clients, or not know of a new bucket yet.
                 Failure::Final(error) => {
-                    self.leave(endpoint, &error.to_string());
+                    self.fail_over(endpoint, &error.to_string());
                     return Err(Failure::Unreachable);
                 }
                 _ => return Err(Failure::Unreachable),
@@ -173,32 +173,32 @@ impl Pool {
         }
         let endpoint = conn.endpoint;
         if let Err(reason) = conn.send(commands) {
-            self.leave(endpoint, &reason);
+            self.fail_over(endpoint, &reason);
             return Err(Failure::NotDone);
         }
         let replies = until(&*self.world, deadline, conn.receive(commands.len())).await;
         match replies.unwrap_or_else(|| Err("no reply in time".into())) {
             Ok(replies) => {
-                Ok((conn, replies.into_iter().map(|it| self.judge(endpoint, it)).collect()))
+                Ok((conn, replies.into_iter().map(|it| self.classify(endpoint, it)).collect()))
             }
             Err(reason) => {
-                self.leave(endpoint, &reason);
+                self.fail_over(endpoint, &reason);
                 Err(Failure::Open { sent_to: self.endpoints[endpoint].clone(), reason })
             }
         }
     }
 
-    fn judge(&self, endpoint: usize, reply: Value) -> Result<Value, Failure> {
+    fn classify(&self, endpoint: usize, reply: Value) -> Result<Value, Failure> {
         let Value::Error(text) = reply else { return Ok(reply) };
         // This node may be cut off, or stopping, while another is not.
         if matches!(verdict(&text), Verdict::NotDone | Verdict::Unknown) {
-            self.leave(endpoint, &text);
+            self.fail_over(endpoint, &text);
         }
         Err(Failure::of(&self.endpoints[endpoint], &text))
     }
 
     /// Remembers why an endpoint failed, and turns to the next unless another call has.
-    fn leave(&self, endpoint: usize, reason: &str) {
+    fn fail_over(&self, endpoint: usize, reason: &str) {
         let mut state = locked(&self.state);
         state.failures[endpoint] = Some(reason.to_owned());
         if state.at == endpoint {

@@ -78,7 +78,7 @@ impl Client {
             let result = work(&mut transaction);
             match (transaction.interrupted, result) {
                 (false, Err(error)) => {
-                    transaction.leave();
+                    transaction.unwatch();
                     return Err(error);
                 }
                 (false, Ok(value)) => match transaction.commit() {
@@ -92,7 +92,7 @@ impl Client {
                 },
                 (true, _) => {
                     conflict |= transaction.overtaken;
-                    transaction.leave();
+                    transaction.unwatch();
                 }
             }
             if Instant::now() + backoff.pause >= deadline {
@@ -159,7 +159,7 @@ impl Transaction<'_> {
     }
 
     /// The connection forgets what was read.
-    fn leave(&mut self) {
+    fn unwatch(&mut self) {
         if self.begun && self.client.connection.is_some() {
             drop(self.client.attempt_all(
                 &[Command::read(["UNWATCH"])],

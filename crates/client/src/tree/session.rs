@@ -113,7 +113,7 @@ impl TreeClient {
             match self.poll_frame(end.min(now + self.timeout / 3)).map_err(TreeError::Lost)? {
                 Some(frame) => {
                     heard = Instant::now();
-                    self.sort(frame).map_err(malformed)?;
+                    self.dispatch(frame).map_err(malformed)?;
                 }
                 // Pings are answered, unless there is nobody any more.
                 None if heard.elapsed() < self.timeout => self.ping()?,

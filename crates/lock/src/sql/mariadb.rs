@@ -14,7 +14,7 @@ pub struct MariaDb {
 }
 
 /// No connection and no answer takes longer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MariaDb {
     /// A database by its URL: `mysql://user:password@host:3306/database`. It connects when it is used.
@@ -28,8 +28,8 @@ impl MariaDb {
             Error::Refused(format!("the database's URL: {error}; it has the form {form}"))
         };
         let options = OptsBuilder::from_opts(Opts::from_url(&url).map_err(wrong)?);
-        let options = options.prefer_socket(false).tcp_connect_timeout(Some(PATIENCE));
-        let options = options.read_timeout(Some(PATIENCE)).write_timeout(Some(PATIENCE));
+        let options = options.prefer_socket(false).tcp_connect_timeout(Some(TIMEOUT));
+        let options = options.read_timeout(Some(TIMEOUT)).write_timeout(Some(TIMEOUT));
         // Every statement must commit by itself, whatever the server's default is.
         let options = options.init(vec!["SET autocommit = 1"]).ssl_opts(tls.map(|tls| {
             let identity = tls.identity.map(|(chain, key)| ClientIdentity::new(chain, key));

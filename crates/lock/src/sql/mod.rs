@@ -141,7 +141,7 @@ impl<D: Database> Sql<D> {
 
     /// Stands in line. Who can't, because a connection broke or the database's own timeout came late (it
     /// does when a clock was moved), looks at the row all the same.
-    fn stand(&mut self, limit: Duration) -> Result<(), Failure> {
+    fn join_queue(&mut self, limit: Duration) -> Result<(), Failure> {
         let ms = limit.as_millis().max(1).to_string();
         self.first = match self.database.run(D::STATEMENTS.line, &[&self.name, &ms]) {
             Ok(answer) => {
@@ -153,7 +153,7 @@ impl<D: Database> Sql<D> {
         Ok(())
     }
 
-    fn leave_line(&mut self) {
+    fn leave_queue(&mut self) {
         if std::mem::take(&mut self.first) {
             let name = self.name.clone();
             // If that fails, the connection is lost, and the place with it.
@@ -194,7 +194,7 @@ impl<D: Database> Backend for Sql<D> {
         let left = || deadline.saturating_duration_since(Instant::now());
         loop {
             if !self.first {
-                self.stand(left().min(LINE))?;
+                self.join_queue(left().min(LINE))?;
             }
             let asked = Instant::now();
             match self.attempt(lease)? {
@@ -202,7 +202,7 @@ impl<D: Database> Backend for Sql<D> {
                     return Ok(Some(Grant { until: end(asked, lease), fence: Some(fence) }));
                 }
                 Err(_) if left().is_zero() => {
-                    self.leave_line();
+                    self.leave_queue();
                     return Ok(None);
                 }
                 Err(other) if self.first => sleep(other.min(LOOK).min(left())),
@@ -229,7 +229,7 @@ impl<D: Database> Backend for Sql<D> {
             }
             answer => answer.map(|answer| answer.changed > 0),
         };
-        self.leave_line();
+        self.leave_queue();
         Ok(left?)
     }
 }

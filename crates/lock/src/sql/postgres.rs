@@ -30,7 +30,7 @@ impl fmt::Debug for Postgres {
 }
 
 /// No connection and no answer takes longer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Postgres {
     /// A database by its URL, or by words: `host=127.0.0.1 user=shop dbname=shop`. It connects when it is
@@ -83,7 +83,7 @@ impl Postgres {
             let rows = rows.collect::<Result<Vec<Vec<String>>, _>>()?;
             Ok(Answer { changed: rows.len() as u64, rows })
         };
-        match runtime.block_on(async { timeout(PATIENCE, asked).await }) {
+        match runtime.block_on(async { timeout(TIMEOUT, asked).await }) {
             Ok(answer) => answer.map_err(|error: tokio_postgres::Error| failure(&error)),
             Err(_) => Err(Failure::Lost("no answer in time".into())),
         }
