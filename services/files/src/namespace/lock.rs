@@ -65,7 +65,7 @@ impl Lock {
     pub fn check_change(&self, new: Option<Retention>, now_ms: u64, bypass: Bypass) -> Result<()> {
         let Some(old) = self.retention.filter(|old| old.until_ms > now_ms) else { return Ok(()) };
         let extends = new.is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms);
-        let way_out = match (old.mode, bypass) {
+        let advice = match (old.mode, bypass) {
             _ if extends => return Ok(()),
             (Mode::Governance, Bypass::Governance) => return Ok(()),
             (Mode::Governance, Bypass::Nothing) => {
@@ -75,7 +75,7 @@ impl Lock {
         };
         let (mode, until) = (old.mode.name(), crate::s3::time::iso_date(old.until_ms));
         let why =
-            format!("Object Lock protects the version in {mode} mode until {until}. {way_out}.");
+            format!("Object Lock protects the version in {mode} mode until {until}. {advice}.");
         Err(Error::new(Code::AccessDenied, why))
     }
 

@@ -34,7 +34,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// What a request promises about its body.
 #[derive(Default)]
-pub struct Promise {
+pub struct Expected {
     pub length: u64,
     md5: Option<[u8; 16]>,
     /// In hexadecimal, unless the library checks it as part of the signature.
@@ -63,9 +63,13 @@ pub struct Received {
     pub blob: Option<Written>,
 }
 
-impl Promise {
+impl Expected {
     /// Reads the headers of an upload. The library has taken the digests out of them.
-    pub fn of<T>(request: &S3Request<T>, md5: Option<&str>, fields: Fields) -> Result<Promise> {
+    pub fn from_request<T>(
+        request: &S3Request<T>,
+        md5: Option<&str>,
+        fields: Fields,
+    ) -> Result<Expected> {
         let headers = &request.headers;
         let sha256 = header(headers, "x-amz-content-sha256").unwrap_or_default();
         let is_framed = sha256.starts_with("STREAMING-");
@@ -88,7 +92,7 @@ impl Promise {
         ensure(is_given, Code::InvalidRequest, why)?;
         let length = declared_length(headers)?;
         ensure_size(length)?;
-        Ok(Promise {
+        Ok(Expected {
             length,
             md5: md5.map(parse_md5).transpose()?,
             sha256: (sha256.len() == 64 && request.region.is_none()).then(|| sha256.to_owned()),

@@ -2,7 +2,7 @@
 
 use super::access::{WRITE, who};
 use super::attributes::{self, attributes_of};
-use super::body::{self, Promise, Received, Sink};
+use super::body::{self, Expected, Received, Sink};
 use super::reads::shown_version;
 use super::visit::Visit;
 use super::writes::{self, Original, PUT};
@@ -70,15 +70,16 @@ pub async fn upload_part(
 ) -> Answer<UploadPartOutput> {
     let (who, mut input) = (who(&request), std::mem::take(&mut request.input));
     let bucket = admit(&api.visit(&who, &input.bucket).await?, &input.key, Stage::Part)?;
-    let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
+    let expected =
+        Expected::from_request(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
     let name = UploadName { bucket: &bucket, key: &input.key, id: &input.upload_id };
     let (number, upload) = (part_number(input.part_number)?, api.namespace.upload(name).await?);
-    let algorithm = upload.algorithm.or(promise.algorithm);
+    let algorithm = upload.algorithm.or(expected.algorithm);
     let why = "The part's checksum has another algorithm than the upload.";
-    ensure(promise.algorithm.is_none_or(|it| Some(it) == algorithm), Code::InvalidRequest, why)?;
-    api.namespace.check_quota(&bucket, Target::Part(name.id, number), promise.length).await?;
+    ensure(expected.algorithm.is_none_or(|it| Some(it) == algorithm), Code::InvalidRequest, why)?;
+    api.namespace.check_quota(&bucket, Target::Part(name.id, number), expected.length).await?;
     let sink = Sink::new(api, upload.redundancy, false, algorithm).await?;
-    let part = store(api, name, number, promise.receive(api, input.body, sink).await?).await?;
+    let part = store(api, name, number, expected.receive(api, input.body, sink).await?).await?;
     let mut output = UploadPartOutput { e_tag: etag(&part), ..Default::default() };
     Checksum::fill(part.checksum.as_ref(), checksum_fields!(output));
     answer(output)

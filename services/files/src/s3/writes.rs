@@ -3,7 +3,7 @@
 use super::access::{Credentials, DELETE, PUBLISH, Permission, READ, WRITE, who};
 use super::appends::Append;
 use super::attributes::{self, attributes_of};
-use super::body::{INLINE_BYTES_MAX, Promise, Received, Sink};
+use super::body::{Expected, INLINE_BYTES_MAX, Received, Sink};
 use super::reads::{self, shown_version};
 use super::visit::Visit;
 use super::{Answer, Api, acls, answer, header, locks, time};
@@ -43,23 +43,24 @@ pub async fn put_object(
     let (who, mut input) = (who(&request), std::mem::take(&mut request.input));
     let visit = api.visit(&who, &input.bucket).await?;
     let attributes = admit_upload(&visit, &input.key, attributes_of!(input, who)?, None).await?;
-    let promise = Promise::of(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
+    let expected =
+        Expected::from_request(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
     let (bucket, mut condition) = (visit.bucket()?, attributes::condition(&request.headers)?);
     condition.drops_version = drops_version(&visit, &who, &input.key, &condition);
     let target = Source { bucket, key: &input.key, version: None };
-    let span = (input.write_offset_bytes, promise.length);
+    let span = (input.write_offset_bytes, expected.length);
     let append = Append::begin(api, target, span, &mut condition).await?;
     if let Some(base) = append.base() {
         admit_changes(&visit, &input.key, base, &attributes, &mut condition)?;
     }
     let (redundancy, is_inline) =
-        (api.namespace.redundancy_of(bucket), append.is_inline(promise.length));
+        (api.namespace.redundancy_of(bucket), append.is_inline(expected.length));
     if !is_inline {
-        api.namespace.check_quota(bucket, Target::Object(&input.key), promise.length).await?;
+        api.namespace.check_quota(bucket, Target::Object(&input.key), expected.length).await?;
     }
-    let mut sink = Sink::new(api, redundancy, is_inline, promise.algorithm).await?;
+    let mut sink = Sink::new(api, redundancy, is_inline, expected.algorithm).await?;
     append.rewrite(api, &mut sink).await?;
-    let received = promise.receive(api, input.body, sink).await?;
+    let received = expected.receive(api, input.body, sink).await?;
     let object = Object { attributes, ..append.finish(received.object()) };
     let stored = store(&visit, &input.key, (object, &received), &condition, Creation::Put).await?;
     let size = input.write_offset_bytes.map(|_| stored.size() as i64);
