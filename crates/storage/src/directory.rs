@@ -1,16 +1,16 @@
-//! A data directory: whose it is, and that only one process works in it.
+//! A data directory: the identity of its node, and the lock that keeps a second process out.
 //!
 //! ```text
-//! identity     who the node is; written last by `underpin format`
+//! identity     the cluster and the node; written last by `underpin format`
 //! started      exists once a process has run here
 //! lock         held by the process that runs here
 //! wal/         the write-ahead log
 //! tables/      rows on disk
 //! ```
 //!
-//! A server never makes a directory: it refuses one without an identity, one with an identity but
-//! without a log, and one whose log or tables belong to another. Otherwise a disk that came back
-//! empty would make its node forget its votes and carry on.
+//! A server never creates a data directory. It refuses one that has no identity, that has an
+//! identity but no log, or whose log or tables belong to another node. Otherwise a node whose disk
+//! came back empty would forget its votes and carry on.
 //!
 //! The identity file is text, so that an operator can read it:
 //!
@@ -35,7 +35,7 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// The format of a new directory, which does not know its cluster's version yet, and of those that
+/// The format of a new directory, whose cluster version is not known yet, and of directories that
 /// releases before 0.3 may open.
 const FIRST_FORMAT: u32 = 1;
 /// Where the tables are, below the data directory.
@@ -46,17 +46,17 @@ const STARTED: &str = "started";
 const LOCK: &str = "lock";
 const MAGIC: &str = "underpin directory";
 
-/// Who the node is that lives in a directory.
+/// The identity of the node that owns a directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
     /// The cluster.
     pub cluster: ClusterId,
     /// The node.
     pub node: NodeId,
-    /// The directory's life.
+    /// A random number that differs each time a directory is formatted.
     pub incarnation: Incarnation,
-    /// Whether the directory was formatted for a new cluster, of which its node holds the first
-    /// replicas; another joins with none.
+    /// Whether the directory was formatted for a new cluster, so that its node holds the first
+    /// replicas. A node that joins later starts with none.
     pub founder: bool,
     /// The founding members and their peer addresses.
     pub members: BTreeMap<NodeId, String>,
@@ -65,7 +65,7 @@ pub struct Identity {
 /// Why a directory can't be used.
 #[derive(Debug)]
 pub enum DirectoryError {
-    /// It was never formatted, or not to the end.
+    /// It was never formatted, or formatting did not finish.
     NotFormatted {
         /// The directory.
         path: String,
@@ -74,17 +74,17 @@ pub enum DirectoryError {
     Formatted {
         /// The directory.
         path: String,
-        /// For whom.
+        /// The identity that it has.
         identity: Box<Identity>,
     },
-    /// Another process works in it.
+    /// Another process is using it.
     Locked {
         /// The lock file.
         path: String,
         /// The process, as the file says.
         holder: String,
     },
-    /// Its identity has changed on the disk.
+    /// Its identity file is corrupt.
     Damaged {
         /// The file.
         path: String,
@@ -102,21 +102,21 @@ pub enum DirectoryError {
         /// The format that it has.
         seen: u32,
     },
-    /// An identity that no file can hold.
+    /// The identity cannot be written as a file.
     Unusable {
-        /// What about it.
+        /// What is wrong with it.
         why: String,
     },
     /// The operating system failed.
     Io {
         /// What was being done.
         doing: String,
-        /// What it said.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// The log could not be made.
+    /// The log could not be created.
     Wal(WalError),
-    /// The tables could not be made.
+    /// The tables could not be created.
     Tables(TablesError),
 }
 
@@ -176,8 +176,8 @@ fn io_error(doing: String) -> impl FnOnce(io::Error) -> DirectoryError {
     move |error| DirectoryError::Io { doing, error }
 }
 
-/// Makes a data directory on the real disk: tables, log, and last the identity. A directory that a
-/// crash left half made is made again.
+/// Creates a data directory on the real disk: first the tables, then the log, and last the
+/// identity. A directory that a crash left incomplete is created again.
 pub fn format(
     path: &Path,
     identity: &Identity,
@@ -194,8 +194,8 @@ pub fn format(
     format_disk(&mut disk, identity, wal)
 }
 
-/// Makes the log and the identity of a data directory, on any disk; the simulator's tables are
-/// not on it.
+/// Creates the log and the identity of a data directory on any disk. It creates no tables, since
+/// the simulator keeps those in memory.
 pub fn format_disk(
     disk: &mut dyn Disk,
     identity: &Identity,
@@ -220,7 +220,7 @@ fn unformatted(disk: &mut dyn Disk) -> Result<(), DirectoryError> {
     }
 }
 
-/// Reads whose directory it is.
+/// Reads the directory's identity.
 pub fn read(disk: &mut dyn Disk) -> Result<Identity, DirectoryError> {
     Ok(read_with_format(disk)?.0)
 }
@@ -236,8 +236,9 @@ fn read_with_format(disk: &mut dyn Disk) -> Result<(Identity, u32), DirectoryErr
     }
 }
 
-/// Notes durably that a process runs here; `true` if none ever did. Only a node that never ran may
-/// vote before a support period has passed, so this comes before anything else.
+/// Records durably that a process has run here, and returns whether this is the first. Call it
+/// before anything else: only a node that has never run may vote without first waiting for a
+/// support period.
 pub fn mark_started(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
     let path = disk.describe(STARTED);
     let doing = || io_error(format!("writing {path}"));
@@ -254,7 +255,8 @@ pub fn has_reached(disk: &mut dyn Disk, version: ClusterVersion) -> Result<bool,
     Ok(read_with_format(disk)?.1 >= format_of(version))
 }
 
-/// Whether the directory's cluster has the previous version. That of a new directory is not known yet.
+/// Whether the directory's cluster is at the previous version. It is false for a new directory,
+/// whose cluster version is not known yet.
 pub fn has_previous_version(disk: &mut dyn Disk) -> Result<bool, DirectoryError> {
     Ok(read_with_format(disk)?.1 == format_of(ClusterVersion::PREVIOUS))
 }
@@ -319,7 +321,7 @@ fn decode(path: &str, content: &[u8]) -> Result<(Identity, u32), DirectoryError>
     Ok((fields(body).ok_or_else(|| damaged("the lines of an identity", body))?, seen))
 }
 
-/// The lines between the first and the checksum, which is known to be right.
+/// Parses the lines between the first one and the checksum, which the caller has verified.
 fn fields(body: &str) -> Option<Identity> {
     let mut lines = body.lines().skip(1);
     let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
@@ -350,8 +352,8 @@ mod lock {
     use std::io::{Read, Write};
     use std::path::Path;
 
-    /// Held while a process works in a data directory. The operating system lets it go when the
-    /// process ends, however it ends.
+    /// Held while a process uses a data directory. The operating system releases it when the
+    /// process exits or is killed.
     #[derive(Debug)]
     pub struct DirectoryLock {
         _file: File,

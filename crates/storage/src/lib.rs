@@ -1,16 +1,16 @@
-//! What an Underpin node keeps, and how it comes back after a crash.
+//! A node's durable storage, and its recovery after a crash.
 //!
-//! A write takes this way through the crate: the entry goes to the [`wal`], which all shards of the
-//! node share, and is durable after one sync. Once committed, its rows go to the [`engine`]'s
-//! memtable, where the node thread reads them. A full memtable is frozen and handed to a helper
-//! thread, which writes it as one sorted run into the [`tables`] on disk; after that the log may
-//! let the entry go.
+//! A write passes through the crate in three steps. Its entry goes to the [`wal`], which all shards
+//! of the node share, and is durable after one sync. Once the entry is committed, its rows go to
+//! the [`engine`]'s memtable, where the node's thread reads them. A full memtable is frozen, and a
+//! helper thread writes it into the [`tables`] on disk as one sorted run. The log may then drop the
+//! entry.
 //!
-//! After a crash the tables hold some whole number of runs, each with the applied index of every
-//! shard in it, and the log holds everything after.
+//! After a crash, the tables contain only complete runs, each of which includes the applied index
+//! of every shard in it. The log contains everything that came later.
 //!
-//! All files but the tables' go through [`disk::Disk`], so that the simulator can break them. The
-//! [`directory`] module says whose files they are.
+//! All files except those of the tables are accessed through [`disk::Disk`], so that the simulator
+//! can inject faults. The [`directory`] module records which node the files belong to.
 //!
 //! # Where things are
 //!
@@ -19,7 +19,7 @@
 //! | the log's format, torn writes and corruption | `wal/format.rs`, `wal/recover.rs` |
 //! | memtables, read views and the row cache | `engine/` |
 //! | the files that hold the batches of `log` shards | `segments.rs` |
-//! | what happens on a full disk | `wal/queue.rs`, `tables/upkeep.rs`, `tables/reclaim.rs` |
+//! | what happens on a full disk | `wal/queue.rs`, `tables/upkeep.rs`, `tables/space.rs` |
 //! | what a disk guarantees, and the worst disk that complies | `disk/mod.rs`, `disk/sim.rs` |
 //! | recovery from every state that a crash can leave | `../tests/crash/` |
 

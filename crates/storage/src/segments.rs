@@ -21,14 +21,14 @@ pub const SEGMENTS_DIRECTORY: &str = "segments";
 /// How many files stay open.
 const OPEN_FILES_MAX: usize = 128;
 /// A file is also synced whenever it has grown by this much. Otherwise the sync before a flush
-/// would occupy the disk for long, and the write-ahead log would wait behind it.
+/// would occupy the disk for a long time, and delay the write-ahead log.
 const WRITEBACK_BYTES: u64 = 512 << 10;
 
 /// The replica that a file belongs to.
 pub type Owner = (ShardId, ReplicaId);
 type Name = (Owner, u64);
 
-/// Something to do with segment files.
+/// An operation on segment files.
 #[derive(Debug)]
 pub enum Job {
     /// Writes the batches that fill an extent, and creates the file if it is missing.
@@ -137,7 +137,7 @@ impl Segments {
         self.syncing.is_some() || self.requested.is_some() && !self.is_full()
     }
 
-    /// Carries out a job, except that it only notes a sync.
+    /// Runs a job. A sync is only recorded here, and [`Segments::work`] performs it.
     pub fn run(&mut self, job: Job) -> io::Result<Option<Done>> {
         match job {
             Job::Write(owner, extent, batches) => {
@@ -163,7 +163,8 @@ impl Segments {
         Ok(None)
     }
 
-    /// Tries the writes that wait, and syncs one file, so that reads need not wait for all.
+    /// Retries the waiting writes, and syncs one file. Syncing one file at a time lets reads run in
+    /// between.
     pub fn work(&mut self) -> io::Result<Option<Done>> {
         self.write_waiting()?;
         if self.syncing.is_none() && !self.is_full() {
@@ -207,7 +208,8 @@ impl Segments {
         self.dirty.insert(name);
         self.disk.write(file, position, bytes)?;
         if position / WRITEBACK_BYTES < (position + bytes.len() as u64) / WRITEBACK_BYTES {
-            // A failed sync may have dropped earlier writes, so it must not pass for a full disk.
+            // A failed sync may have dropped earlier writes, so it must not be mistaken for a full
+            // disk.
             self.disk.sync_data(file).map_err(|error| io::Error::other(error.to_string()))?;
         }
         Ok(())

@@ -1,19 +1,19 @@
-//! All our own file I/O goes through [`Disk`], so that the simulator can pull the plug between any
-//! two sectors.
+//! All our own file I/O goes through [`Disk`], so that the simulator can cut the power between the
+//! writes of any two sectors.
 //!
 //! A disk is a small tree of files below one directory. Paths are relative and use `/`. The
 //! contract is what a careful reader of the POSIX manual may rely on, and no more:
 //!
-//! - What [`Disk::write`] put in a file is there after a crash only if [`Disk::sync_data`] on that
-//!   file returned `Ok` afterwards. Otherwise any subset of the written sectors may be there.
-//! - A file created, renamed or removed is so after a crash only if [`Disk::sync_dir`] on its
-//!   directory returned `Ok` afterwards.
+//! - Data from [`Disk::write`] is certain to survive a crash only if a later [`Disk::sync_data`] on
+//!   that file returned `Ok`. Otherwise any subset of the written sectors may survive.
+//! - The creation, renaming or removal of a file is certain to survive a crash only if a later
+//!   [`Disk::sync_dir`] on its directory returned `Ok`.
 //! - A failed sync says nothing about what is on the disk, and a later sync that succeeds says
-//!   nothing about what the failed one was to cover (Rebello et al., "Can Applications Recover from
-//!   fsync Failures?", ATC 2020). The only sound reaction is to stop.
+//!   nothing about the writes that the failed one should have covered (Rebello et al., "Can
+//!   Applications Recover from fsync Failures?", ATC 2020). The only sound reaction is to stop.
 //!
-//! [`RealDisk`] is the operating system's; [`SimDisk`] is the adversary that keeps to this contract
-//! and, on request, breaks it as broken hardware does.
+//! [`RealDisk`] uses the operating system's files. [`SimDisk`] behaves as badly as this contract
+//! allows, and on request also violates it as broken hardware does.
 
 mod real;
 mod sim;
@@ -23,7 +23,7 @@ pub use sim::{Crash, DiskCosts, SimDisk, SimImage};
 
 use std::io;
 
-/// Sectors are written whole or not at all; nothing larger is.
+/// The largest unit that is written atomically.
 pub const SECTOR_BYTES: u64 = 512;
 
 /// An open file of one [`Disk`].
@@ -32,7 +32,8 @@ pub struct FileId(pub u64);
 
 /// Files below one directory; see the [module](self) for what survives a crash.
 pub trait Disk: Send + 'static {
-    /// The same files for another thread. Each handle uses only the files that it has opened.
+    /// Returns a handle to the same files for another thread. Each handle uses only the files that
+    /// it has opened.
     fn new_handle(&self) -> Box<dyn Disk>;
 
     /// Opens an existing file for reading and writing.
@@ -41,7 +42,7 @@ pub trait Disk: Send + 'static {
     /// Creates an empty file; an existing one is an error.
     fn create(&mut self, path: &str) -> io::Result<FileId>;
 
-    /// Forgets an open file. Says nothing about durability.
+    /// Closes a file, without making it durable.
     fn close(&mut self, file: FileId);
 
     /// The file's length in bytes.
@@ -59,10 +60,11 @@ pub trait Disk: Send + 'static {
     /// Makes the file's content durable.
     fn sync_data(&mut self, file: FileId) -> io::Result<()>;
 
-    /// Makes durable which files are in `directory`, and under which names.
+    /// Makes the creations, renames and removals in `directory` durable.
     fn sync_dir(&mut self, directory: &str) -> io::Result<()>;
 
-    /// Gives a file another name in the same directory, replacing what had it. Open files stay open.
+    /// Renames a file within its directory, and replaces any file of the new name. Open files stay
+    /// open.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
 
     /// Removes a file.
@@ -74,7 +76,7 @@ pub trait Disk: Send + 'static {
     /// The names of the files in `directory`, in order.
     fn list(&mut self, directory: &str) -> io::Result<Vec<String>>;
 
-    /// Where `path` is, as an operator would look for it.
+    /// The full path of `path`, for messages to operators.
     fn describe(&self, path: &str) -> String;
 
     /// Reads `length` bytes from `offset`, or fewer if the file ends earlier.
@@ -98,7 +100,7 @@ pub trait Disk: Send + 'static {
         read
     }
 
-    /// Replaces a whole file, durably and at once: after a crash it holds the old content or the
+    /// Replaces a whole file, durably and atomically: after a crash it holds the old content or the
     /// new one.
     fn replace_file(&mut self, path: &str, content: &[u8]) -> io::Result<()> {
         let temporary = format!("{path}.new");
@@ -128,13 +130,14 @@ pub enum Room {
     Ample,
     /// The disk counts as full, but at least half of the headroom for merges is still free.
     Headroom,
-    /// The log's reserve is left: for what frees space, and for what others hold already.
+    /// Only the log's reserve is left. It is for writes that free space, and for entries that other
+    /// replicas already have.
     Reserve,
-    /// Not even that: records wait until there is room.
+    /// The reserve is used up too, so records wait until there is room.
     None,
 }
 
-/// Whether the disk had no room.
+/// Whether an error means that the disk is full or a quota is exceeded.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

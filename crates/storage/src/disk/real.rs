@@ -26,7 +26,7 @@ impl RealDisk {
         RealDisk { root: root.into(), files: BTreeMap::new(), opened: 0 }
     }
 
-    /// The directory it lives in.
+    /// The root directory.
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -43,15 +43,15 @@ impl RealDisk {
     }
 }
 
-/// Makes a directory, with those above it that are missing, unless it exists. A name lives in the
-/// directory above, so each of these is synced; also above a directory that is there already, since
-/// whoever made it may not have come to that.
+/// Creates a directory and its missing parents, and syncs the parent of each, since that holds the
+/// new name. If the directory exists, its parent is synced too, because its creator may have
+/// crashed before doing so.
 pub fn make_dir(path: &Path) -> io::Result<()> {
     let above = path.parent().filter(|above| !above.as_os_str().is_empty());
     let above = above.unwrap_or(Path::new("."));
     if path.is_dir() {
         return match File::open(above).and_then(|above| above.sync_all()) {
-            // Somebody else gave us this directory, and the ones above are none of our business.
+            // The parent belongs to another user, who has created this directory for us.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
             synced => synced,
         };

@@ -1,13 +1,12 @@
-//! A disk in memory that keeps to the contract of [`Disk`] as an adversary would.
+//! An in-memory disk that behaves as badly as the contract of [`Disk`] allows.
 //!
-//! Every file has what is durable and what was written since. A crash decides for each sector that
-//! was not synced whether one of its newer contents made it, for each directory how many of its
-//! changes did, in order, and for each file whether its growth did. Everything is drawn from the
-//! generator that [`SimDisk::crash`] is given, so a seed repeats a crash exactly.
+//! Each file keeps its durable content apart from later writes. A crash decides which content each
+//! unsynced sector keeps, how many of each directory's changes survive (in order), and whether each
+//! file keeps its new length. All choices come from the generator that is passed to
+//! [`SimDisk::crash`], so a seed repeats a crash exactly.
 //!
-//! Beyond the contract, on request: a sync that fails and loses what it should have kept, bits that
-//! flip at rest, a write that lands elsewhere, a disk that is full, a disk that is slow, and an old
-//! image put back.
+//! On request, it also injects faults beyond the contract: a failed sync that loses data, flipped
+//! bits, a misdirected write, a full or slow disk, and the restore of an old image.
 
 use super::{Disk, FileId, SECTOR_BYTES, parent};
 use base::Random;
@@ -17,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 const PAGE_BYTES: u64 = 4096;
 const PAGE_SECTORS: u64 = PAGE_BYTES / SECTOR_BYTES;
-/// Contents of one page that a crash may fall back to, besides the durable one.
+/// How many intermediate contents of a page are kept for a crash to choose from.
 const VERSIONS_MAX: usize = 3;
 
 type Page = Arc<[u8; PAGE_BYTES as usize]>;
@@ -46,10 +45,10 @@ pub struct SimDisk {
     state: Arc<Mutex<State>>,
 }
 
-/// What a crash did to that which was not synced.
+/// What a crash did to the unsynced changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Crash {
-    /// Sectors that made it in their newest content.
+    /// Sectors that kept their newest content.
     pub sectors_kept: u64,
     /// Sectors that fell back to an older one.
     pub sectors_lost: u64,
@@ -59,7 +58,7 @@ pub struct Crash {
     pub growths_lost: u64,
 }
 
-/// Everything that a disk holds at one moment, to be put back later.
+/// A snapshot of a whole disk, for [`SimDisk::restore`].
 #[derive(Clone, Debug)]
 pub struct SimImage(State);
 
@@ -124,8 +123,8 @@ struct File {
     len: u64,
     durable_len: u64,
     unsynced: BTreeMap<u64, Unsynced>,
-    /// Pages of which a sync failed: they can be read, and no sync covers them any more unless they
-    /// are written again.
+    /// Pages whose sync failed. They can still be read, but later syncs skip them unless they are
+    /// written again.
     forgotten: BTreeMap<u64, Unsynced>,
 }
 
@@ -199,7 +198,7 @@ impl File {
         self.durable_len = self.len;
     }
 
-    /// A sync failed as it does on Linux: everything can still be read, and counts as clean.
+    /// Fails a sync as Linux does: the pages stay readable, and are marked as clean.
     fn forget(&mut self) {
         let unsynced = std::mem::take(&mut self.unsynced);
         self.forgotten.extend(unsynced);
@@ -215,7 +214,7 @@ impl File {
             let versions: Vec<&Option<Page>> =
                 [&unsynced.durable].into_iter().chain(&unsynced.between).chain([&newest]).collect();
             for sector in (0..PAGE_SECTORS).filter(|sector| unsynced.sectors & (1 << sector) != 0) {
-                // Half of the sectors make it in their newest content.
+                // Half of the sectors keep their newest content.
                 let kept = random.chance(1, 2);
                 let chosen = match kept {
                     true => &newest,
@@ -265,7 +264,7 @@ impl Default for SimDisk {
 }
 
 impl SimDisk {
-    /// An empty disk that is healthy, endless and costs nothing.
+    /// An empty disk without faults, size limit or latency.
     pub fn new() -> SimDisk {
         let state = State { directories: [String::new()].into(), ..State::default() };
         SimDisk { state: Arc::new(Mutex::new(state)) }
@@ -275,13 +274,13 @@ impl SimDisk {
         self.state.lock().expect("no user of a simulated disk panics while holding it")
     }
 
-    /// Pulls the plug: unsynced sectors, names and lengths survive or not as `random` decides, and
-    /// every open file is closed.
+    /// Simulates a power loss. `random` decides which unsynced sectors, names and lengths survive,
+    /// and every open file is closed.
     pub fn crash(&self, random: &mut Random) -> Crash {
         self.state().crash(random)
     }
 
-    /// The disk as one crash would leave it, while this one goes on.
+    /// Returns a copy of the disk as a crash could leave it. This disk is not changed.
     pub fn after_crash(&self, random: &mut Random) -> SimDisk {
         let mut state = self.state().clone();
         state.crash(random);
@@ -298,7 +297,7 @@ impl SimDisk {
         *self.state() = image.0.clone();
     }
 
-    /// Bytes that fit; files may not grow beyond. `None` is without limit.
+    /// Sets the disk's size in bytes. `None` means no limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state().capacity = bytes;
     }
@@ -308,18 +307,19 @@ impl SimDisk {
         self.state().used()
     }
 
-    /// Bytes that nothing takes, if the disk has an end.
+    /// The free bytes, if the disk has a size limit.
     pub fn free(&self) -> Option<u64> {
         let state = self.state();
         Some(state.capacity?.saturating_sub(state.used() + state.external_bytes))
     }
 
-    /// Bytes that something takes which is on this disk and not among its files.
+    /// The bytes that are in use outside this disk's files. The model tables count their size here.
     pub fn external_bytes(&self) -> u64 {
         self.state().external_bytes
     }
 
-    /// That something takes so many bytes now. Whether there is room: less than before always fits.
+    /// Sets [`SimDisk::external_bytes`] if there is room, and returns whether there was. A decrease
+    /// always succeeds.
     pub fn set_external_bytes(&self, bytes: u64) -> bool {
         let mut state = self.state();
         let taken = state.used() + bytes;
@@ -346,14 +346,14 @@ impl SimDisk {
         self.state().syncs
     }
 
-    /// The next sync of a file whose path begins with `prefix` fails with an I/O error, and what it
-    /// was to keep is lost in part. Later syncs succeed again and cover only what is written later.
+    /// Makes the next sync of a file whose path begins with `prefix` fail with an I/O error, and
+    /// lose some of the unsynced writes. Later syncs succeed, but cover only later writes.
     pub fn fail_next_sync(&self, prefix: &str) {
         self.state().failing_syncs.push(prefix.to_owned());
     }
 
-    /// The same, except that the lost content can still be read until the power goes, as on Linux,
-    /// where a failed sync leaves pages in memory and takes them for clean.
+    /// Like [`SimDisk::fail_next_sync`], but the lost writes stay readable until the next crash.
+    /// Linux behaves this way: a failed sync leaves the pages in memory and marks them as clean.
     pub fn forget_at_next_sync(&self, prefix: &str) {
         self.state().forgetful_syncs.push(prefix.to_owned());
     }
@@ -419,7 +419,7 @@ impl State {
         path.map_or_else(String::new, |(path, _)| path.clone())
     }
 
-    /// Whether a fault that waits in `list` for a path prefix strikes `inode` now.
+    /// Whether `list` has a pending fault for the path of `inode`. If so, that fault is removed.
     fn strikes(&mut self, inode: u64, list: fn(&mut State) -> &mut Vec<String>) -> bool {
         if list(self).is_empty() {
             return false;

@@ -1,8 +1,8 @@
-//! The row cache: the latest value of recently used keys, or that a key has none.
+//! The row cache: the latest value of each recently used key, or the fact that it has none.
 //!
-//! Tables by hash lead to slots in a ring; when the rows outgrow the budget, a hand goes around the
-//! ring and takes the first row that was not used since it last came by (CLOCK; Corbató, 1968). The
-//! ring stands in segments, each with a table of its own.
+//! Hash tables map keys to slots in a ring. When the rows exceed the budget, a hand moves around
+//! the ring and evicts the first row that was not used since its last pass (CLOCK; Corbató, 1968).
+//! The ring is divided into segments, each with its own hash table.
 
 use super::index::{Hash, PARTS, Table};
 use bytes::Bytes;
@@ -47,7 +47,8 @@ impl std::ops::Deref for SlotKey {
     }
 }
 
-/// Reads a byte of each key, and of each value with the count of its owners.
+/// Loads rows into the processor's cache, by reading a byte of each key and value, and each value's
+/// reference count.
 pub(super) fn touch(rows: &[(&[u8], Option<&Bytes>)]) {
     let first = |bytes: &[u8]| bytes.first().copied().unwrap_or_default();
     let value = |value: &Bytes| first(value) ^ u8::from(value.is_unique());
@@ -55,7 +56,7 @@ pub(super) fn touch(rows: &[(&[u8], Option<&Bytes>)]) {
     std::hint::black_box(rows.iter().fold(0, |all, it| all ^ row(it)));
 }
 
-/// A bounded map from keys to what their row is known to be.
+/// A map of bounded size from keys to their values. `None` means that the key has no row.
 #[derive(Clone, Debug)]
 pub(super) struct Cache {
     segments: Vec<Segment>,
@@ -99,9 +100,9 @@ impl Cache {
         slots[slot as usize].as_mut()
     }
 
-    /// Has the processor bring what is known of the keys with these hashes. From a hash to its row
-    /// there are three steps, each of which waits for memory: table, slot, key with value. Taken for
-    /// all keys at a time, they wait together.
+    /// Prefetches the rows with these hashes into the processor's cache. A lookup has three
+    /// dependent memory accesses: the table, the slot, and the key with its value. Doing each step
+    /// for all keys together lets their cache misses overlap.
     pub fn warm(&self, hashes: &[Hash]) {
         let marked = hashes.iter().map(|hash| {
             let segment = &self.segments[hash.part()];
@@ -112,14 +113,14 @@ impl Cache {
         touch(&slots.map(|slot| (&*slot.key, slot.value.as_ref())).collect::<Vec<_>>());
     }
 
-    /// What `key` is known to be; marks it as used.
+    /// Returns the cached value of `key`, and marks it as used.
     pub fn get(&mut self, hash: Hash, key: &[u8]) -> Option<&Option<Bytes>> {
         let slot = self.slot(hash, key)?;
         slot.used = true;
         Some(&slot.value)
     }
 
-    /// Notes what `key` is now, if it is cached. Says whether it is.
+    /// Updates `key` if it is cached, and returns whether it was.
     pub fn update(&mut self, hash: Hash, key: &[u8], value: &Option<Bytes>) -> bool {
         let Some(slot) = self.slot(hash, key) else { return false };
         let before = std::mem::replace(&mut slot.value, value.clone());
@@ -129,7 +130,7 @@ impl Cache {
         true
     }
 
-    /// Notes what `key` is, whether or not it is cached.
+    /// Inserts or updates `key`.
     pub fn insert(&mut self, hash: Hash, key: &[u8], value: Option<Bytes>) {
         let cost = cost(key, &value);
         if !self.update(hash, key, &value) && cost <= self.bytes_max {
@@ -162,7 +163,8 @@ impl Segment {
         self.table.insert(hash, number);
     }
 
-    /// Moves the hand on by one slot; what it takes out comes back. At 0 it has been around.
+    /// Advances the hand by one slot, and returns the slot if it was evicted. The hand is at 0
+    /// after a full pass.
     fn sweep(&mut self, seed: u64) -> Option<Slot> {
         let number = self.hand;
         self.hand = if number + 1 < self.slots.len() { number + 1 } else { 0 };

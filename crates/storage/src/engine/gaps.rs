@@ -1,25 +1,26 @@
 //! Ranges in which reads have found only tombstones, so that later reads skip them.
 //!
 //! A queue is read from its oldest end, where everything has been deleted. Each read would pass all
-//! those tombstones until a compaction removes them, and that cannot run after every few deletions.
-//! So the engine remembers such a *gap*, and the next read begins behind it:
+//! those tombstones until a compaction removes them, and compactions cannot run after every few
+//! deletions. So the engine remembers such a *gap*, and the next read begins after it:
 //!
 //! ```text
 //! x x x x x x x x x x 7 8 9      the first read passes ten tombstones
 //! [-------- gap -----) x 8 9     the next one passes one
 //! ```
 //!
-//! A gap has no row in any view from its `since` on. A row that is written into it cuts it short.
-//! Gaps are only in memory, and forgetting one costs one slow read.
+//! A gap contains no row in any view whose seq is at least the gap's `since`. Writing a row into a
+//! gap shortens it. Gaps exist only in memory, and forgetting one costs one slow read.
 
 use crate::tables::{DATA_ID_BYTES, Direction};
 use base::{Key, KeyRange};
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
-/// Tombstones at the start of a read that are worth a gap.
+/// The fewest tombstones at the start of a read that are remembered as a gap.
 pub(super) const LEADING_MIN: u64 = 32;
-/// The same between two rows. Skipping those ends a slice, which costs about as much.
+/// The fewest between two rows. Skipping such a gap ends a slice, which costs about as much as
+/// passing this many.
 pub(super) const INNER_MIN: u64 = 512;
 /// With more gaps than this, the older half is forgotten.
 const GAPS_MAX: usize = 4_096;
@@ -29,7 +30,7 @@ const GAPS_MAX: usize = 4_096;
 pub struct Gap {
     /// Its first key.
     pub start: Key,
-    /// The key behind it.
+    /// Its end, which is exclusive.
     pub end: Key,
     /// The tombstones that were passed in it.
     pub tombstones: u64,
@@ -40,7 +41,7 @@ pub struct Gap {
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
-    /// They do not overlap. Each comes with the seq from which on it holds.
+    /// The gaps, which do not overlap, each with the first seq at which it is valid.
     by_start: BTreeMap<Key, (Gap, u64)>,
     /// A bit for each data id that may have a gap, so that most writes need no search.
     filter: u64,
@@ -68,7 +69,7 @@ impl Gap {
 }
 
 impl Gaps {
-    /// A row is written.
+    /// Shortens the gap that contains a newly written key, if there is one.
     #[inline]
     pub fn fill(&mut self, key: &[u8]) {
         if self.filter & filter_of(key) == 0 {
@@ -82,7 +83,7 @@ impl Gaps {
         }
     }
 
-    /// Adds a gap that holds from `since` until now, and joins it with those that it touches.
+    /// Adds a gap that is valid from `since` on, and merges it with the gaps that it touches.
     pub fn add(&mut self, mut gap: Gap, mut since: u64) {
         if gap.start >= gap.end {
             return;
@@ -101,7 +102,7 @@ impl Gaps {
         }
     }
 
-    /// `range` without a gap at its beginning, for a view at `seq`.
+    /// Removes a gap from the beginning of `range`, for a view at `seq`.
     pub fn skip(&self, range: &mut KeyRange, direction: Direction, seq: u64) {
         let holds = |(_, since): &&(Gap, u64)| *since <= seq;
         match (direction, &range.end) {
@@ -120,7 +121,7 @@ impl Gaps {
         }
     }
 
-    /// Where a read of `range` meets the first gap that is worth the end of a slice.
+    /// Where a read of `range` reaches the first gap that is large enough to end a slice for.
     pub fn next(&self, range: &KeyRange, direction: Direction, seq: u64) -> Option<Key> {
         if range.is_empty() {
             return None;

@@ -1,10 +1,9 @@
-//! Where rows stand in a list, by their keys.
+//! Hash tables that map a key to the position of its row in a list.
 //!
-//! Hash tables with open addressing. Each mark has a part of its key's hash with it: rows are looked at
-//! only if they are most likely meant, and not at all when a table grows. Tables should be small ones,
-//! each for a [part](Hash::part) of the keys, since one that doubles moves all that is in it while its
-//! caller waits. Nothing here depends on the seed of hashes except speed, and no order of it can be
-//! seen.
+//! They use open addressing. Each entry stores part of its key's hash, so a lookup reads only rows
+//! that very likely match, and a resize reads none. A resize moves all entries while the caller
+//! waits, so each table covers only one [part](Hash::part) of the keys. The hash seed affects only
+//! speed, since the tables are never iterated.
 
 use base::checksum::hash64;
 
@@ -37,10 +36,10 @@ struct Entry {
     row: u32,
 }
 
-/// Numbers of rows, each at its key's hash or the next free place after it.
+/// A hash table of row numbers, with linear probing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
-    /// As many as a power of 2, or none.
+    /// Its length is zero or a power of two.
     entries: Vec<Entry>,
     taken: usize,
 }
@@ -62,12 +61,12 @@ impl Table {
         }
     }
 
-    /// The row that is most likely meant by a hash, without a look at any row.
+    /// The first row whose stored hash matches, without comparing keys.
     pub fn likely(&self, hash: Hash) -> Option<u32> {
         self.find(hash, |_| true)
     }
 
-    /// Notes the row of a key that has none yet.
+    /// Inserts the row of a key that is not in the table.
     pub fn insert(&mut self, hash: Hash, row: u32) {
         if (self.taken + 1) * 4 > self.entries.len() * 3 {
             let larger = vec![FREE; (self.entries.len() * 2).max(8)];
@@ -90,8 +89,8 @@ impl Table {
         self.entries[place] = entry;
     }
 
-    /// Forgets a row that is here, and moves back those that only stood behind because its place was
-    /// taken (Knuth, volume 3, algorithm 6.4R).
+    /// Removes a row, which must be present, and moves later entries back into the hole (Knuth,
+    /// volume 3, algorithm 6.4R).
     pub fn remove(&mut self, hash: Hash, row: u32) {
         let mask = self.entries.len() - 1;
         let mut hole = hash.0 as usize & mask;

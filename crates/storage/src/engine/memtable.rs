@@ -12,14 +12,15 @@ pub(super) const VERSION_BYTES: usize = 192;
 
 /// Bytes of an arena's chunk.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Longer keys and values are kept as they came.
+/// Longer keys and values are not copied into the arena.
 pub(super) const COPY_BYTES_MAX: usize = 4 << 10;
-/// Longer values that the row cache has too, such as the pages of collections, share its memory.
+/// A longer value that is also in the row cache, such as a collection's page, shares its memory
+/// with the cache instead of being copied.
 const CACHED_COPY_BYTES_MAX: usize = 256;
 
-/// Keys and values, many to an allocation. A table's rows are made one by one on the node's thread
-/// and dropped all at once on another: with an allocation each, giving back a hundred thousand of
-/// them to the thread that made them costs that one milliseconds in the middle of a turn.
+/// Stores many keys and values in each allocation. The node's thread creates a memtable's rows one
+/// by one, and another thread drops them all at once. With one allocation for each row, returning a
+/// hundred thousand of them would stall the node's thread for milliseconds.
 #[derive(Clone, Debug, Default)]
 struct Arena(BytesMut);
 
@@ -41,14 +42,14 @@ impl Arena {
     }
 }
 
-/// A row's content from one point of the store's history on; `None` is a deletion.
+/// A row's value from one seq on. `None` is a deletion.
 #[derive(Clone, Debug)]
 struct Version {
     seq: u64,
     value: Option<Bytes>,
 }
 
-/// A row: its latest version, and older ones that some view was open for, newest first.
+/// A row, with its latest version and the older ones that an open view needed, newest first.
 #[derive(Clone, Debug)]
 struct Row {
     key: Key,
@@ -65,8 +66,8 @@ impl Row {
     }
 }
 
-/// Rows as they came. They stand in pieces, since a list that doubles moves all of them while its
-/// caller waits.
+/// Rows in the order of insertion. They are stored in pieces of a fixed size, because a single
+/// growing vector would copy all of them while the caller waits.
 #[derive(Clone, Debug, Default)]
 struct Rows(Vec<Vec<Row>>);
 
@@ -92,16 +93,16 @@ impl Rows {
     }
 }
 
-/// An ordered map of rows. Most writes and reads are of one that is there: they find it by its hash,
-/// and only a new one has to find its place in the order.
+/// An ordered map of rows. An existing row, which most reads and writes concern, is found by its
+/// hash. Only a new row has to be inserted into the order.
 #[derive(Clone, Debug)]
 pub(super) struct Memtable {
     rows: Rows,
-    /// Where they are, by the hashes of their keys.
+    /// The positions of the rows, by the hashes of their keys.
     tables: Vec<Table>,
     order: Order,
-    /// Holds new keys with their first values. Such a value stays here when it is overwritten; those
-    /// that come later are on their own, so a row has one dead value at most.
+    /// Holds new keys with their first values. A first value stays here after it is overwritten,
+    /// but later values have their own allocations, so a row has at most one dead value.
     arena: Arena,
     pub bytes: usize,
     /// How many of its writes were deletions.
@@ -145,9 +146,8 @@ impl Memtable {
         touch(&rows.map(|row| (&row.key[..], row.latest.value.as_ref())).collect::<Vec<_>>());
     }
 
-    /// Writes the next version of the row at `key`, which has this hash. `needed(from, to)` tells
-    /// whether a view is open that sees the store as it was at some point from `from` on and before
-    /// `to`.
+    /// Writes the next version of the row at `key`, which has this hash. `needed(from, to)` returns
+    /// whether a view is open whose seq is in `from..to`.
     pub fn write(
         &mut self,
         seq: u64,
@@ -181,7 +181,7 @@ impl Memtable {
         let versions = std::iter::once(old).chain(std::mem::take(&mut row.older));
         let mut until = seq;
         for version in versions {
-            // A version is seen by views from its own point up to the next version's.
+            // A version is visible from its own seq up to that of the next version.
             if needed(version.seq, until) {
                 until = version.seq;
                 row.older.push(version);
@@ -253,7 +253,7 @@ impl Memtable {
     }
 }
 
-/// An iterator that is known to have so many items left.
+/// An iterator with a known number of remaining items.
 struct Counted<I> {
     left: usize,
     rows: I,

@@ -3,33 +3,33 @@
 //! # The problem
 //!
 //! The node thread must never wait for a disk, yet most rows are on one. So the engine answers from
-//! memory, and says [`Lookup::Unknown`] when only the tables can tell; the node then sends a fetch
+//! memory, and returns [`Lookup::Unknown`] if the tables must be read. The node then sends a fetch
 //! to a helper thread and goes on with other shards.
 //!
 //! # Versions
 //!
-//! Each [`Engine::write`] is one step of the store's history and gets the next number, its seq. The
-//! active memtable takes it. When that is full, [`Engine::freeze`] puts it aside and hands it to
-//! the flush thread; [`Engine::flushed`] says that the tables have it as one sorted run, and each
-//! such run is the next *generation* of the tables.
+//! Each [`Engine::write`] gets the next sequence number, its *seq*, and goes into the active
+//! memtable. When that is full, [`Engine::freeze`] hands it to the flush thread.
+//! [`Engine::flushed`] reports that it has become a sorted run in the tables. Each such run starts
+//! the next *generation* of the tables.
 //!
 //! ```text
 //!   writes -> active | frozen 3 | frozen 2 (being flushed) || tables of generation 1
 //! ```
 //!
-//! A read view is a pair (seq, generation): it sees the versions of memtables up to its seq, from
-//! tables that were not yet in its generation, and below them the tables as of its generation. So
-//! a frozen memtable is kept until its flush is published *and* no view is open that is older and sees
-//! something of it. A view that stays open for long (a backup's) keeps the one or two memtables in which
-//! it began, and none of those that come later. An overwritten version is dropped at once when no view
-//! can see it.
+//! A read view is a pair (seq, generation). It sees the tables as of its generation, and on top of
+//! them the memtables that this generation does not include, up to its seq. A frozen memtable is
+//! therefore kept until its flush is published *and* no older view needs it. A long-lived view,
+//! such as a backup's, keeps only the one or two memtables that were unflushed when it was opened.
+//! An overwritten version is dropped at once if no view can see it.
 //!
-//! # What a fetch may bring
+//! # Fetches
 //!
-//! A row read from the tables is the latest if the key was not written since the fetch began. The
-//! engine watches the keys of every fetch under way: a write to one wins over what the fetch brings
-//! later. What a fetch brought is held until [`Engine::fetch_ended`], however small the cache is,
-//! so that whoever waited for it finds it.
+//! A row that was read from the tables is the latest version unless its key was written after the
+//! fetch began. The engine therefore tracks the keys of every running fetch, and a write to one of
+//! them takes precedence over the fetch's result. Fetched rows are kept until
+//! [`Engine::fetch_ended`], however small the cache is, so that the request that waited for them
+//! finds them.
 //!
 //! Rows handed to [`Engine::write`] should own their bytes: a slice of a large buffer keeps all of
 //! it in memory.
@@ -55,17 +55,18 @@ pub use pinned::{Passed, Pinned};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Bytes of flushed memtables that stay for reads at most. A lookup that misses the cache visits each.
+/// The most bytes of flushed memtables that are kept for reads. A lookup that misses the cache
+/// searches each of them.
 const PUBLISHED_BYTES_MAX: usize = 256 << 20;
 
-/// How memory is spent.
+/// The engine's memory limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineOptions {
-    /// Bytes of the active memtable from which on it should be frozen; default 32 MiB, which a
-    /// helper thread flushes in well under a second.
+    /// The size at which the active memtable should be frozen; default 32 MiB, which a helper
+    /// thread flushes in well under a second.
     pub memtable_bytes: usize,
-    /// Bytes that the row cache may take; default 64 MiB. Besides, the newest memtables stay for reads
-    /// after they became tables, while they take no more than half as much.
+    /// Bytes that the row cache may take; default 64 MiB. In addition, the newest flushed memtables
+    /// are kept for reads, up to half of this size.
     pub cache_bytes: usize,
     /// Seed of the hashes of keys; drawn at random, so that clients can't make keys collide.
     pub cache_seed: u64,
@@ -84,7 +85,7 @@ pub enum Lookup {
     Found(Bytes),
     /// There is no such row.
     Absent,
-    /// Only the tables can tell.
+    /// The tables must be read.
     Unknown,
 }
 
@@ -97,7 +98,8 @@ impl Lookup {
     }
 }
 
-/// A value of a memtable, to be kept elsewhere: a copy, since it is a slice of many rows' memory.
+/// Prepares a memtable's value to be kept elsewhere. A small value is copied, since it would keep a
+/// whole chunk of the arena alive.
 fn owned(value: Option<Bytes>) -> Option<Bytes> {
     value.map(|value| match value.len() {
         0..=memtable::COPY_BYTES_MAX => Bytes::copy_from_slice(&value),
@@ -130,7 +132,7 @@ pub struct FrozenMemtable {
     id: u64,
 }
 
-/// It never changes, so its number stands for its rows.
+/// A frozen memtable never changes, so comparing ids is enough.
 impl PartialEq for FrozenMemtable {
     fn eq(&self, other: &FrozenMemtable) -> bool {
         self.id == other.id
@@ -173,7 +175,7 @@ struct View {
 #[derive(Debug)]
 struct Watched {
     fetches: usize,
-    /// The latest content, once a fetch or a write has told.
+    /// The latest value, once a fetch or a write has supplied it.
     value: Option<Option<Bytes>>,
 }
 
@@ -190,7 +192,7 @@ pub struct Limit {
     pub rows: usize,
     /// Bytes of keys and values in the answer; one row may exceed it.
     pub bytes: usize,
-    /// Rows to look at, deleted ones too; it bounds the work.
+    /// The most rows to visit, including deleted ones. It bounds the work.
     pub visits: usize,
 }
 
@@ -212,7 +214,7 @@ pub struct Slice {
     pub tombstones: u64,
 }
 
-/// The engine in numbers.
+/// The engine's statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
     /// Bytes of the memtable that takes writes.
@@ -233,7 +235,7 @@ pub struct EngineStats {
     pub fetches: usize,
     /// Lookups of the latest version so far that the row cache answered.
     pub cache_hits: u64,
-    /// Lookups of the latest version so far that had to ask elsewhere.
+    /// Lookups of the latest version so far that missed the row cache.
     pub cache_misses: u64,
     /// Rows that range reads have visited so far, deleted ones too.
     pub rows_visited: u64,
@@ -250,7 +252,7 @@ pub struct Engine {
     active: Memtable,
     /// Oldest first.
     frozen: VecDeque<Frozen>,
-    /// Older ones, which only views read that began before they became tables.
+    /// Older flushed memtables, which are kept only for views that were opened before their flush.
     kept: VecDeque<Frozen>,
     jobs: u64,
     views: BTreeMap<ViewId, View>,
@@ -294,15 +296,16 @@ impl Engine {
         }
     }
 
-    /// Writes rows at once: every view sees all of them or none. Of several rows with one key the
-    /// last one counts. Returns the seq of the write.
+    /// Writes rows atomically: every view sees all of them or none. Of several rows with one key
+    /// the last one counts. Returns the seq of the write.
     pub fn write(&mut self, rows: impl IntoIterator<Item = (Key, Option<Bytes>)>) -> u64 {
         self.begin_write();
         rows.into_iter().for_each(|(key, value)| self.put(&key, value));
         self.seq
     }
 
-    /// Begins a write whose rows come by [`Engine::put`]. No view may be opened before the last.
+    /// Begins a write whose rows are added with [`Engine::put`]. No view may be opened until the
+    /// last one has been added.
     pub fn begin_write(&mut self) {
         self.seq += 1;
     }
@@ -325,13 +328,13 @@ impl Engine {
         });
     }
 
-    /// What a key is found by.
+    /// The hash by which the cache and the memtables find a key.
     pub fn hash(&self, key: &[u8]) -> Hash {
         Hash::of(key, self.options.cache_seed)
     }
 
-    /// Prepares for reading or writing the latest versions of many rows: the processor then has what
-    /// is known of them at hand.
+    /// Prefetches many rows into the processor's cache, before their latest versions are read or
+    /// written.
     pub fn warm(&self, hashes: &[Hash], to_write: bool) {
         self.cache.warm(hashes);
         if to_write {
@@ -376,7 +379,8 @@ impl Engine {
         if view.generation == 0 {
             return Lookup::Absent;
         }
-        // Nothing was flushed and the key was not written since: what is latest was so then.
+        // Since the view was opened, nothing was flushed and this key was not written. So the view
+        // sees the latest version.
         if view.generation == self.generation && !written_since {
             if let Some(value) = self.cache.get(hash, key) {
                 return Lookup::known(value);
@@ -397,7 +401,7 @@ impl Engine {
         id
     }
 
-    /// Another view of the same moment.
+    /// Opens another view of the same state.
     pub fn share_view(&mut self, id: ViewId) -> ViewId {
         let view = self.view(id);
         self.view_ids += 1;
@@ -465,7 +469,8 @@ impl Engine {
         (id, self.generation)
     }
 
-    /// What a fetch brought, one row for each of its keys. Rows written since it began stay.
+    /// Supplies the result of a fetch, one row for each of its keys. Rows that were written since
+    /// the fetch began take precedence.
     pub fn fetched(&mut self, id: FetchId, rows: Vec<Option<Bytes>>) {
         let fetch = self.fetches.get(&id).unwrap_or_else(|| panic!("{id:?} is not under way"));
         assert_eq!(fetch.keys.len(), rows.len(), "a fetch brings one row for each key");
@@ -476,7 +481,7 @@ impl Engine {
         }
     }
 
-    /// Lets the rows of a fetch go; it need not have been answered.
+    /// Ends a fetch, whether it was answered or not, and releases its rows.
     pub fn fetch_ended(&mut self, id: FetchId) {
         let fetch = self.fetches.remove(&id).unwrap_or_else(|| panic!("{id:?} is not under way"));
         for key in fetch.keys {
@@ -493,7 +498,7 @@ impl Engine {
         self.active.bytes >= self.options.memtable_bytes
     }
 
-    /// Puts the active memtable aside for a flush; `None` if it is empty.
+    /// Freezes the active memtable and returns the job that flushes it; `None` if it is empty.
     pub fn freeze(&mut self) -> Option<FlushJob> {
         if self.active.is_empty() {
             return None;
@@ -506,7 +511,7 @@ impl Engine {
         Some(FlushJob { id: self.jobs, rows: memtable })
     }
 
-    /// The tables have the rows of flush `id` from `generation` on.
+    /// Records that the tables contain the rows of flush `id` from `generation` on.
     pub fn flushed(&mut self, id: u64, generation: u64) {
         assert!(
             generation > self.generation,
@@ -526,8 +531,8 @@ impl Engine {
         std::mem::take(&mut self.garbage)
     }
 
-    /// The next part of `range` as `view` sees it, from what the tables said and what the memtables
-    /// know better.
+    /// Returns the next part of `range` as `view` sees it, by merging rows from the tables with the
+    /// newer rows of the memtables.
     ///
     /// `table_rows` are all rows from `range.start` up to `covered_until` (or the range's end) in
     /// the tables of the view's generation; a view of generation zero needs none. The work is
@@ -592,11 +597,12 @@ impl Engine {
         self.gaps.skip(range, direction, self.view(view).seq);
     }
 
-    /// Learns what a read of `view` has passed.
+    /// Records the counts and the gaps that a read of `view` has reported.
     pub fn note_passed(&mut self, view: ViewId, passed: Passed) {
         self.rows_visited += passed.rows + passed.tombstones;
         let seq = self.view(view).seq;
-        // What was written since the view began must still be at hand.
+        // The gaps can be checked only if all writes since the view was opened are in the active
+        // memtable.
         if seq < self.seq && (self.active.is_empty() || self.active.first_seq > seq + 1) {
             return;
         }
@@ -617,13 +623,13 @@ impl Engine {
         self.active.bytes + unflushed.map(|frozen| frozen.memtable.bytes()).sum::<usize>()
     }
 
-    /// Bytes of memory that all this takes.
+    /// The bytes of memory that the memtables and the row cache take.
     pub fn memory_bytes(&self) -> usize {
         let stats = self.stats();
         stats.active_bytes + stats.frozen_bytes + stats.cache_bytes
     }
 
-    /// The engine in numbers.
+    /// The engine's statistics.
     pub fn stats(&self) -> EngineStats {
         EngineStats {
             active_bytes: self.active.bytes,
@@ -661,8 +667,8 @@ impl Engine {
         frozen.chain(kept).map(|frozen| &frozen.memtable)
     }
 
-    /// Lets go of memtables that are tables, but for those that open views need, and for some that are
-    /// worth their memory: what was written last is often read next.
+    /// Drops flushed memtables, except those that open views need and the newest few, since
+    /// recently written rows are often read next.
     fn drop_published(&mut self) {
         let published = self.frozen.iter().filter(|frozen| frozen.published.is_some());
         let mut bytes: usize = published.map(|frozen| frozen.memtable.bytes()).sum();

@@ -1,17 +1,17 @@
-//! The order of a memtable's rows, kept as loosely as it may be.
+//! The order of a memtable's rows, which is sorted lazily.
 //!
-//! Rows are written and found by their hashes; their order is wanted by a scan now and then, and once
-//! by the flush. So they stand in *leaves* of a hundred or so, and only the leaves are in order. A new
-//! row is put at the end of its leaf, which touches one place in memory where a tree touches five. A
-//! leaf is put in order when it is split, and a copy of it when it is read.
+//! Writes and point reads find rows by their hashes, so only scans and the flush need the order.
+//! Rows are therefore grouped into *leaves* of about a hundred. The leaves are in order, but the
+//! rows within a leaf are not. A new row is appended to its leaf, which touches one place in memory
+//! where a tree would touch five. A leaf is sorted when it is split, and a read sorts a copy of it.
 
 use std::cmp::Ordering;
 
 /// Rows of a leaf at most. Sorting them takes some microseconds.
 const LEAF_ROWS: usize = 128;
 
-/// The first bytes of a key, in byte order; a shorter key is followed by zeros. With these beside
-/// its number a row need not be looked at to find its place.
+/// The first bytes of a key, padded with zeros. They are stored with the row's number, so that most
+/// comparisons need not read the row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Head([u64; 3]);
 
@@ -25,14 +25,14 @@ impl Head {
     }
 }
 
-/// A row and where it belongs.
+/// A row's number, with the first bytes of its key.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     head: Head,
     row: u32,
 }
 
-/// Numbers of rows by their keys. Whoever has the rows says what their keys are.
+/// Row numbers in the order of their keys. The caller supplies a function that returns a row's key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Order {
     leaves: Vec<Vec<Place>>,
@@ -147,7 +147,7 @@ fn sorted<'k>(
 }
 
 fn sort<'k>(places: &mut [Place], key_of: &impl Fn(u32) -> &'k [u8]) {
-    // Equal heads say little: one key may go on, or end with zeros.
+    // Keys with equal heads can still differ in later bytes, or in trailing zeros.
     places.sort_unstable_by(|a, b| {
         a.head.cmp(&b.head).then_with(|| key_of(a.row).cmp(key_of(b.row)))
     });

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use std::iter::Peekable;
 use std::sync::Arc;
 
-/// The size of a slice with no more bytes than this is exact.
+/// [`Pinned::size`] is exact for slices of up to this many bytes.
 const EXACT_BYTES_MAX: u64 = 64 << 10;
 
 /// The next slice of a range as a view sees it. The view must stay open until it has been read.
@@ -75,14 +75,14 @@ fn up_to(range: KeyRange, boundary: Option<Key>, direction: Direction) -> KeyRan
     }
 }
 
-/// What a read has passed, for [`Engine::note_passed`].
+/// The counts and gaps of a read, for [`Engine::note_passed`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Passed {
     /// Rows that it has taken.
     pub rows: u64,
     /// Tombstones.
     pub tombstones: u64,
-    /// Where many of those lay together.
+    /// The ranges in which it found many consecutive tombstones.
     pub gaps: Vec<Gap>,
 }
 
@@ -122,15 +122,15 @@ impl Pinned {
         self.boundary.as_ref()
     }
 
-    /// Whether there is nothing else to read.
+    /// Whether all of its rows come from the active memtable.
     pub fn is_all_active(&self) -> bool {
         self.generation == 0 && self.frozen.is_empty()
     }
 
-    /// Hands its rows to `take`, in order, until that refuses one. `tables` come with the number
-    /// that they have for [its generation](Pinned::generation), and are needed unless that is zero.
-    /// Returns the [boundary](Direction::boundary_before) of the rest of the range, if there is one,
-    /// and the tombstones that it has passed.
+    /// Passes its rows to `take` in order, until `take` returns `false`. `tables` is needed unless
+    /// [the generation](Pinned::generation) is zero, and includes the number by which the tables
+    /// know that generation. Returns the [boundary](Direction::boundary_before) of the rest of the
+    /// range, if there is one, and the tombstones that were passed.
     pub fn read(
         &self,
         tables: Option<(&dyn Tables, u64)>,
@@ -162,8 +162,9 @@ impl Pinned {
         Ok((merge.boundary.or_else(|| self.boundary.clone()), merge.run.passed))
     }
 
-    /// The [bytes](row_bytes) of all its rows, whatever its limit is. It reads a few of them, and has the
-    /// tables estimate any more. The slice must lie in one data id, and be read forwards.
+    /// The [bytes](row_bytes) of all its rows, whatever its limit is. A small slice is read, and a
+    /// larger one is estimated by the tables. The slice must lie in one data id, and be read
+    /// forwards.
     pub fn size(&self, tables: &dyn Tables) -> Result<u64, TablesError> {
         let mut bytes = 0;
         let (rest, _) = self.read(Some((tables, self.generation)), |key, value| {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Tables with their upkeep, and what that has told.
+/// Tables with their upkeep, and the latest state that it has reported.
 pub(super) struct Driver<T> {
     pub tables: T,
     pub upkeep: Upkeep,
@@ -81,7 +81,7 @@ impl<T: Tables> Driver<T> {
         self.upkeep.finished(finished, self.now).unwrap();
     }
 
-    /// Lets so much time pass, and all work be done that is due meanwhile.
+    /// Advances the time, and does all work that is due meanwhile.
     pub fn wait(&mut self, time: Duration) {
         let until = self.now + time;
         for _ in 0..100_000 {

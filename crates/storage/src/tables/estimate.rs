@@ -1,8 +1,9 @@
 //! Estimates the bytes of a range's rows without reading them.
 //!
-//! A file's summary says what it has of each data id, and its index where a key lies. The garbage of a
-//! data id is taken to be spread evenly over its rows in the file. So an estimate is off by a few
-//! blocks for each run, and by more for some seconds after a large delete beside other writes.
+//! A file's summary gives its bytes for each data id, and its index gives the position of a key.
+//! The garbage of a data id is assumed to be spread evenly over its rows in the file. So an
+//! estimate is off by a few blocks for each run, and by more for some seconds after a large delete
+//! that ran concurrently with other writes.
 
 use super::file::{File, Row};
 use super::summary::Tally;

@@ -18,7 +18,7 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// About what it takes in a file that is not compressed.
+    /// Its approximate size in an uncompressed file.
     pub fn bytes(&self) -> u64 {
         row_bytes(&self.key, self.value.as_deref().unwrap_or_default())
     }
@@ -36,10 +36,10 @@ pub(super) trait Content: Send + Sync {
     /// The rows of a range, through the block cache.
     fn range(&self, range: &KeyRange, direction: Direction) -> Rows<'_>;
 
-    /// About the share of its bytes, from 0 to 1, that the rows before a key take.
+    /// The approximate share of the file's bytes, from 0 to 1, that lies before a key.
     fn share_before(&self, key: &[u8]) -> Result<f64, TablesError>;
 
-    /// All rows in ascending order, past the block cache.
+    /// All rows in ascending order, bypassing the block cache.
     fn scan(&self) -> Rows<'_> {
         self.range(&KeyRange::all(), Direction::Forward)
     }
@@ -50,7 +50,7 @@ pub(super) trait Content: Send + Sync {
     }
 }
 
-/// Stands for the content of a file that its readers have given up.
+/// Replaces the content of a file that no reader needs any more. Every read of it fails.
 pub(super) struct Released(pub u64);
 
 impl Content for Released {

@@ -1,5 +1,5 @@
-//! Real files on a file system without a free byte, whatever it was filled with and in whatever order
-//! the deletes come.
+//! Tests with real files on a completely full file system. Deletes must free space, whatever filled
+//! the disk and in whatever order they come.
 //!
 //! These tests mount a file system. Where the system does not allow that, they fail, and can be
 //! skipped by the name of this module.
@@ -14,7 +14,7 @@ use base::Random;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Of so many keys one is kept.
+/// One key in this many is kept.
 const KEPT: usize = 10;
 
 /// Runs the calling test again, in a process that alone sees a file system of 4 MiB, and does `test`

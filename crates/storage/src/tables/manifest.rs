@@ -60,7 +60,7 @@ pub(super) struct Manifest {
 pub(super) enum Unreadable {
     /// The file with this id is listed, and does not exist.
     Missing(u64),
-    /// This was seen in place of one list of files.
+    /// The list of files is unreadable or ambiguous. The text says what was found.
     Malformed(String),
 }
 
@@ -107,7 +107,8 @@ impl Manifest {
     }
 }
 
-/// The runs, for each number of them in the first level with which the list ends where its section does.
+/// Every possible reading of the list: one for each number of first-level runs with which the list
+/// ends exactly at the end of its section.
 fn readings(mut reader: Reader) -> Vec<Runs> {
     let mut readings = Vec::new();
     let (Ok(levels @ 1..), Ok(stored)) = (reader.u8(), reader.u8()) else { return readings };

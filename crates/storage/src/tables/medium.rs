@@ -9,7 +9,8 @@ pub(super) trait Medium: Send + Sync {
     /// Begins a file.
     fn create(&self, id: u64) -> Result<Box<dyn FileWriter + '_>, TablesError>;
 
-    /// Deletes a file, which may be unfinished or missing. What stays goes with the next start.
+    /// Deletes a file, which may be unfinished or missing. If that fails, the next start deletes
+    /// it.
     fn remove(&self, id: u64);
 
     /// Makes a version the one that the next start opens, durably.
@@ -24,7 +25,7 @@ pub(super) trait Medium: Send + Sync {
     /// The size of the reserve.
     fn reserve_bytes(&self) -> u64;
 
-    /// Changes that size. On a full disk the reserve may grow by a part of the difference.
+    /// Resizes the reserve. On a full disk, it may grow only partly.
     fn resize_reserve(&self, bytes: u64) -> Result<(), TablesError>;
 }
 
@@ -39,8 +40,8 @@ pub(super) trait FileWriter {
 
 /// Why a version was not published.
 pub(super) enum PublishError {
-    /// The next start opens the version before.
+    /// The next start opens the previous version.
     NotPublished(TablesError),
-    /// It may open either of the two.
+    /// The next start may open the previous version or the new one.
     OutcomeUnknown(TablesError),
 }

@@ -11,8 +11,8 @@ use base::{Key, KeyRange};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// With more runs than this, a merge shares the open files of the block cache instead of opening its
-/// own. A store of release 0.3.0 can have a run for each second of a day.
+/// With more runs than this, a merge shares the open files of the block cache instead of opening
+/// them itself. A store of release 0.3.0 can have a run for each second of a day.
 const OWN_FILES_MAX: usize = 32;
 
 /// Writes the files of a job, and returns the change that publishes them.

@@ -1,8 +1,8 @@
 //! Rows on disk: sorted runs, merged in the background.
 //!
-//! The rest of the product knows the tables by the trait [`Tables`]. [`LsmTables`] keeps their files
-//! in a folder, and [`ModelTables`] keeps them in memory. All else is the same for both, so the
-//! simulator runs the code that ships.
+//! Other crates use the tables through the trait [`Tables`]. [`LsmTables`] keeps the files in a
+//! folder, and [`ModelTables`] keeps them in memory. They share all other code, so the simulator
+//! tests the code that ships.
 //!
 //! | file | what it is about |
 //! | --- | --- |
@@ -11,16 +11,17 @@
 //! | `estimate` | the size of a range, from the files' metadata |
 //! | `planner` | which files to merge next |
 //! | `output`, `merge` | how flushes and merges write their files |
-//! | `upkeep`, `space`, `scrub` | when all that is done, the disk's space, and the search for damage |
+//! | `upkeep`, `space`, `scrub` | scheduling, the budget of disk space, and background checks for corruption |
 //! | `manifest`, `medium`, `lsm`, `model` | how the files are listed, and where they are kept |
 //!
 //! The contract:
 //!
-//! - A run goes in whole, or after a crash not at all; once [`Tables::ingest`] has returned it is
-//!   durable. Each run is one *generation*, numbered upwards.
-//! - A read names a generation and sees exactly the runs up to it, until a [`Retention`] gives it up.
-//! - Row keys begin with a data id, eight bytes big-endian. Rows of a dead id may go at any time;
-//!   nobody may read them any more.
+//! - A run is added atomically, and is durable once [`Tables::ingest`] has returned. Each run
+//!   starts a new *generation*, with the next higher number.
+//! - A read names a generation and sees exactly the runs up to it, until a [`Retention`] releases
+//!   that generation.
+//! - Row keys begin with a data id of eight bytes, big-endian. The rows of a *dead* id must not be
+//!   read any more, and may be removed at any time.
 
 #[cfg(test)]
 mod driver;
@@ -68,7 +69,7 @@ pub fn data_id(key: &[u8]) -> Option<u64> {
     key.first_chunk::<DATA_ID_BYTES>().map(|id| u64::from_be_bytes(*id))
 }
 
-/// About what a row takes in a file that is not compressed.
+/// The approximate size of a row in an uncompressed file.
 pub fn row_bytes(key: &[u8], value: &[u8]) -> u64 {
     const OVERHEAD_BYTES: usize = 8;
     (OVERHEAD_BYTES + key.len() + value.len()) as u64
@@ -77,8 +78,9 @@ pub fn row_bytes(key: &[u8], value: &[u8]) -> u64 {
 /// A sorted run: rows in strictly ascending order of their keys; `None` deletes the row.
 pub type Run<'r, 'a> = &'r mut (dyn Iterator<Item = (&'a Key, Option<&'a Bytes>)> + 'r);
 
-/// Takes a row, or `None` for a tombstone that no compaction has removed yet, and returns whether it
-/// wants the next. The row may share its memory with a whole block, so whoever keeps it should copy it.
+/// Takes a row, or `None` for a tombstone that no compaction has removed yet, and returns whether
+/// it wants the next. The row may share its memory with a whole block, so copy it before keeping
+/// it.
 pub type Visitor<'v> = &'v mut dyn FnMut(&Key, Option<&Bytes>) -> bool;
 
 /// The order in which a range is read.
@@ -118,7 +120,7 @@ impl Direction {
     }
 }
 
-/// How much one read of a range may bring.
+/// The most that one read of a range may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeLimit {
     /// Rows.
@@ -132,13 +134,13 @@ pub struct RangeLimit {
 pub struct RangeSlice {
     /// Its rows, in order.
     pub rows: Vec<(Key, Bytes)>,
-    /// All rows before this key are in; `None` if all of the range are.
+    /// The slice has all rows before this key; `None` if it has all rows of the range.
     pub covered_until: Option<Key>,
     /// The tombstones that were passed.
     pub tombstones: u64,
 }
 
-/// How the tables are kept.
+/// The options of the tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TablesOptions {
     /// Bytes of the cache of blocks; default 32 MiB, as hot rows are in the engine's row cache.
@@ -146,9 +148,9 @@ pub struct TablesOptions {
     /// The size of the largest files, from which all other sizes of files and merges follow; default
     /// 64 MiB.
     pub file_bytes_max: u64,
-    /// Bytes kept for a full disk: for a memtable that must be written out, and for the log if it
-    /// can't go on before that. Default 48 MiB, a memtable and a segment. Large tables keep more, for
-    /// a merge, unless this is zero.
+    /// The size of the reserve for a full disk. It must hold the flush of one memtable, and a
+    /// segment of the log in case the log blocks first; default 48 MiB. Large tables reserve more,
+    /// enough for a merge, unless this is zero.
     pub reserve_bytes: u64,
     /// Whether the blocks of new files are compressed with LZ4; default no.
     pub compresses: bool,
@@ -171,14 +173,14 @@ impl Default for TablesOptions {
     }
 }
 
-/// What a node still reads of its tables.
+/// The generations and keys that a node may still read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// All of this generation, and of the later ones.
+    /// All keys of this generation and of later ones may be read.
     pub from: u64,
-    /// These keys of some older generations.
+    /// Of these older generations, only the given ranges may be read.
     pub older: BTreeMap<u64, Vec<KeyRange>>,
-    /// No rows of these data ids.
+    /// The data ids whose rows are never read again.
     pub dead: BTreeSet<u64>,
 }
 
@@ -189,7 +191,7 @@ impl Retention {
     }
 }
 
-/// The tables in numbers.
+/// Statistics of the tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TablesStats {
     /// Files.
@@ -198,29 +200,29 @@ pub struct TablesStats {
     pub runs: usize,
     /// Bytes of the newest generation's files.
     pub disk_bytes: u64,
-    /// About how many of those merging everything would free.
+    /// About how many of those bytes a full merge would free.
     pub garbage_bytes: u64,
-    /// Rows, versions and deletions counted each.
+    /// Rows in all files, including old versions and tombstones.
     pub rows: u64,
     /// Bytes that flushes have written since the tables were opened.
     pub flushed_bytes: u64,
-    /// The same of merges.
+    /// Bytes that merges have written since then.
     pub merged_bytes: u64,
 }
 
-/// Why the tables could not do something. Either way the node stops.
+/// Why an operation on the tables failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TablesError {
-    /// The disk has no room; nothing changed. The only one after which the node goes on.
+    /// The disk is full, and nothing has changed. After any other error, the node stops.
     Full,
     /// The operating system failed.
     Io {
         /// What was being done.
         doing: String,
-        /// What it said.
+        /// The operating system's error, with advice for the operator.
         error: String,
     },
-    /// Bytes that were durable have changed.
+    /// Stored data is corrupt.
     Corrupt {
         /// The file.
         path: String,
@@ -231,14 +233,14 @@ pub enum TablesError {
         /// What is there.
         seen: String,
     },
-    /// The read's generation was given up, or does not exist.
+    /// The read's generation was released, or does not exist.
     NoSuchGeneration {
         /// The one asked for.
         asked: u64,
         /// Those that can be read.
         kept: Vec<u64>,
     },
-    /// The read needs a file that its generation has given up.
+    /// The read needs a file that its generation has released.
     Released {
         /// The file's id.
         file: u64,
@@ -283,13 +285,14 @@ fn io_error(doing: String, error: &io::Error) -> TablesError {
     TablesError::Io { doing, error: format!("{error}; {CHECK_DISK}") }
 }
 
-/// Rows on disk; see the [module](self). Every call may take long: none is made on a node's thread.
+/// Rows on disk; see the [module](self). Any call may block for a long time, so none is made on a
+/// node's thread.
 pub trait Tables: Send + Sync {
-    /// What does the work.
+    /// The store that implements the other methods.
     fn store(&self) -> &Store;
 
-    /// Adds a run, durably and whole, and returns its generation. An empty run changes nothing but
-    /// the number.
+    /// Adds a run atomically and durably, and returns its generation. An empty run only advances
+    /// the generation.
     fn ingest(&self, run: Run<'_, '_>) -> Result<u64, TablesError> {
         self.store().ingest(run)
     }
@@ -345,7 +348,7 @@ pub trait Tables: Send + Sync {
         estimate::size(&*self.store().version(generation)?, range, newer)
     }
 
-    /// Gives up what nobody reads any more.
+    /// Releases the generations and files that `retention` does not need.
     fn retain(&self, retention: &Retention) {
         self.store().retain(retention);
     }
@@ -355,7 +358,7 @@ pub trait Tables: Send + Sync {
         self.store().merge(job)
     }
 
-    /// Does all that the planner finds to do, one job after the other. It is for drivers that have no
+    /// Runs all jobs that the planner finds, one after the other. It is for drivers that have no
     /// [`Upkeep`](upkeep::Upkeep).
     fn compact(&self, retention: &Retention, urgency: Urgency) -> Result<(), TablesError> {
         self.retain(retention);
@@ -374,7 +377,7 @@ pub trait Tables: Send + Sync {
         self.store().newest().0
     }
 
-    /// The tables in numbers.
+    /// Statistics of the tables.
     fn stats(&self) -> TablesStats {
         self.store().stats()
     }

@@ -4,8 +4,8 @@
 //! tables. They may be put [on a disk](ModelTables::on) of finite size, where their files and their
 //! reserve take space.
 //!
-//! They are stricter than the real ones in two ways, so that mistakes show at once. Rows of a dead
-//! data id are gone as soon as it is named, and one damaged row makes every merge fail.
+//! They are stricter than the real ones in two ways, so that mistakes show at once. The rows of a
+//! data id disappear as soon as it is declared dead, and one damaged row makes every merge fail.
 
 use super::file::{Content, File, Listed, Row, Rows, id_of};
 use super::manifest::Manifest;
@@ -29,7 +29,7 @@ pub struct ModelTables {
     memory: Arc<Memory>,
 }
 
-/// A run that is not published yet: dropping it is what a crash does.
+/// A run that is not published yet. Dropping it simulates a crash during the flush.
 #[derive(Clone, Debug)]
 pub struct Prepared {
     run: Vec<(Key, Option<Bytes>)>,
@@ -69,7 +69,7 @@ impl ModelTables {
         ModelTables::open(State::default(), ModelTables::options(0))
     }
 
-    /// Empty tables on a disk, beside its files.
+    /// Empty tables whose size counts against the capacity of `disk`.
     pub fn on(disk: SimDisk, options: TablesOptions) -> ModelTables {
         ModelTables::open(State { disk: Some(disk), ..State::default() }, options)
     }
@@ -79,7 +79,8 @@ impl ModelTables {
         TablesOptions { file_bytes_max: 64 << 10, reserve_bytes, ..TablesOptions::default() }
     }
 
-    /// What a start after a crash would open now. It goes its own way, but takes the same disk's space.
+    /// Returns the tables as a restart after a crash would open them. The copy is independent of
+    /// the original, but takes its space from the same disk.
     pub fn reopened(&self) -> ModelTables {
         ModelTables::open(self.memory.state().clone(), self.store.options.clone())
     }
@@ -94,8 +95,8 @@ impl ModelTables {
         self.ingest(&mut prepared.run.iter().map(|(key, value)| (key, value.as_ref())))
     }
 
-    /// Changes a byte of the row at `share` of all, in 1/65536: whoever reads it, or merges, is told.
-    /// Returns whether there is a row.
+    /// Corrupts the row at position `share / 65536` among all rows, so that reads of it and all
+    /// merges fail. Returns whether there was a row.
     pub fn damage(&self, share: u16) -> bool {
         let (version, all, mut state) =
             (self.store.newest().1, KeyRange::all(), self.memory.state());
@@ -181,7 +182,7 @@ impl State {
         self.reserve_bytes + self.files.values().map(|(_, bytes)| bytes).sum::<u64>()
     }
 
-    /// Takes the space for what is there and for `more`.
+    /// Claims disk space for the existing files, the reserve and `more` bytes.
     fn take(&self, more: u64) -> Result<(), TablesError> {
         let fits =
             self.disk.as_ref().is_none_or(|disk| disk.set_external_bytes(self.bytes() + more));

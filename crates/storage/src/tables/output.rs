@@ -1,8 +1,8 @@
 //! Writes the rows of a flush or a merge into files.
 //!
-//! Rows of dead data ids are left out, and so are tombstones whose key no older run can have. A file
-//! ends when it is large enough, and earlier at a new data id, so that most files belong to one replica
-//! and go with it.
+//! Rows of dead data ids are left out, and so are tombstones whose key no older run can have. A
+//! file ends when it is large enough, and earlier at a new data id, so that most files belong to
+//! one replica and can be deleted with it.
 
 use super::TablesError;
 use super::file::{File, Row, id_of};
@@ -33,9 +33,9 @@ pub(super) struct Draft<'a> {
     pub bytes: u64,
 }
 
-/// Where some rows go.
+/// The run into which rows are written.
 pub(super) struct Destination<'a> {
-    /// The runs below theirs.
+    /// The runs that are older than it.
     pub older: &'a [Arc<SortedRun>],
     pub sizes: FileSizes,
     /// No file has keys on both sides of one of these. They are in ascending order.
@@ -57,7 +57,7 @@ struct Open<'a> {
     last_id: u64,
     /// Whether an earlier file has begun with that id.
     continues_id: bool,
-    /// The first fence behind its first row.
+    /// The first fence after its first row.
     fence: Option<Key>,
 }
 
@@ -107,7 +107,7 @@ impl<'a> Draft<'a> {
         Ok(files)
     }
 
-    /// A manifest lists the files, or may do so.
+    /// Keeps the files, because a manifest lists them or may list them.
     pub fn keep(&mut self) {
         self.created.clear();
     }

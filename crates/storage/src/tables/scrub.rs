@@ -27,7 +27,7 @@ impl Check {
 }
 
 /// Goes through the files in the order of their ids, which is that of their age. After a start it
-/// begins at a random one, so that a node which restarts often still comes to all of them.
+/// begins at a random one, so that a node which restarts often still checks all of them.
 pub(super) struct Scrubber {
     started: Mono,
     /// When the next check is due, unless one is running.

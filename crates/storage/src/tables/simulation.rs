@@ -1,8 +1,9 @@
 //! One node's tables on a disk of finite size, with long readers, crashes and jobs that end in any order.
 //!
-//! A seed draws the sizes and the workload. Writers go on until the disk is full, and other programs
-//! then take the rest. Every generation must read as a map says, every state must open again, no merge
-//! may find less room than the planner has counted on, and deletes must bring the room back.
+//! A seed draws the sizes and the workload. Writers go on until the disk is full, and other
+//! programs then take the rest. Every generation must match a model, every state must open again,
+//! no merge may find less room than the planner has counted on, and deletes must bring the room
+//! back.
 
 use super::driver::Driver;
 use super::tests::{ALL, Rows, key, scan};

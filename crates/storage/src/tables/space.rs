@@ -1,15 +1,17 @@
-//! The one budget of disk space.
+//! The budget of disk space for the tables.
 //!
-//! Deleting rows needs space before it frees any: their tombstones must be flushed, and a merge writes
-//! its new files before it deletes the old ones. Two margins make sure that it is there.
+//! Deleting rows needs space before it frees any: their tombstones must be flushed, and a merge
+//! writes its new files before it deletes the old ones. Two margins make sure that this space
+//! exists.
 //!
-//! - The *headroom* is free space. The disk counts as full without it, so that merges can still run
-//!   while the writes that are under way arrive.
-//! - The *reserve* is a file, which no other program can take. It is lent to the flushes and merges
-//!   of a full disk, and must be whole again before clients may write what takes space.
+//! - The *headroom* is free space. The disk counts as full when less than this is free, so that
+//!   merges can still run while the writes that were already accepted arrive.
+//! - The *reserve* is a file, so no other program can take its space. On a full disk it shrinks to
+//!   lend space to flushes and merges. It must regain its size before clients may write new data.
 //!
-//! Every byte of a file counts as used, also while only a reader keeps the file. Only the output of a
-//! change that is under way counts as free, since at least as much is about to be released.
+//! Every byte of a file counts as used, even if only a reader still keeps the file. The unpublished
+//! output of a running change counts as free, since the change is about to release at least as
+//! much.
 
 use super::planner::Sizes;
 use super::{Store, TablesError};
@@ -18,7 +20,7 @@ use std::sync::atomic::Ordering;
 
 /// The headroom is half the size of the tables, up to this.
 const HEADROOM_BYTES_MAX: u64 = 768 << 20;
-/// The reserve grows by so much at a time.
+/// The reserve grows in steps of at most this size.
 const STEP_BYTES: u64 = 4 << 20;
 
 /// The space of a store's disk, in bytes.
@@ -32,12 +34,12 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// What is free once the reserve is whole.
+    /// The free space that would remain after refilling the reserve; `None` if that does not fit.
     fn free_beside_reserve(self) -> Option<u64> {
         self.free.saturating_add(self.reserve).checked_sub(self.reserve_wanted)
     }
 
-    /// What new data may take before the disk is full.
+    /// How many bytes of new data fit before the disk counts as full.
     pub fn spare(self) -> u64 {
         self.free_beside_reserve().unwrap_or(0).saturating_sub(self.headroom)
     }
@@ -46,7 +48,7 @@ impl Space {
         self.free_beside_reserve().is_some_and(|free| free >= self.headroom)
     }
 
-    /// What a full disk tells its node.
+    /// The [`Room`] that is reported to the node while the disk is full.
     pub fn room_when_full(self) -> Room {
         match self.free_beside_reserve().is_some_and(|free| free >= self.headroom / 2) {
             true => Room::Headroom,
@@ -71,7 +73,7 @@ impl Store {
         }
     }
 
-    /// Gives up to `bytes` of the reserve back to the disk, and returns how many these were.
+    /// Shrinks the reserve by up to `bytes`, and returns how many bytes that freed.
     pub(super) fn lend(&self, bytes: u64) -> Result<u64, TablesError> {
         let held = self.medium.reserve_bytes();
         let lent = bytes.min(held);
@@ -81,11 +83,12 @@ impl Store {
         Ok(lent)
     }
 
-    /// Brings the reserve a step nearer to its size, and returns whether it has that now.
+    /// Resizes the reserve by one step, and returns whether it has reached its wanted size.
     pub(super) fn refill(&self) -> Result<bool, TablesError> {
         let Space { reserve, reserve_wanted, .. } = self.space();
         let step = STEP_BYTES.min(reserve_wanted.div_ceil(4));
-        // The wanted size follows that of the tables, which goes up and down a little all the time.
+        // The wanted size follows that of the tables, which fluctuates. So a small excess is left
+        // alone.
         if reserve < reserve_wanted || reserve > reserve_wanted + reserve_wanted / 2 {
             self.medium.resize_reserve((reserve + step).min(reserve_wanted))?;
         }

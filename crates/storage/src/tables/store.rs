@@ -1,8 +1,9 @@
 //! The versions that may be read, and the changes that make new ones.
 //!
-//! Each *generation* has one version. That of the newest follows every merge, and the others stay as
-//! they were when the next flush came. A change writes its files, publishes a manifest, and only
-//! then replaces the version. A replaced file is deleted once no version has it any more.
+//! Each *generation* has one version. Every merge updates the version of the newest generation. An
+//! older generation keeps the version that it had when the next flush came. A change writes its
+//! files, publishes a manifest, and only then replaces the version. A replaced file is deleted once
+//! no version has it any more.
 //!
 //! If publishing fails at a point where the disk may have either manifest, the store deletes nothing
 //! and takes no more changes. The next start opens whichever manifest is there.
@@ -182,7 +183,7 @@ impl Store {
         let mut next_run = lock(&self.next_run);
         let (sequence, version) = self.newest();
         if version.runs.len() >= RUNS_MAX {
-            // No merge has had room.
+            // Runs pile up like this only if no merge has had enough space.
             return Err(TablesError::Full);
         }
         let run = Vec::from_iter(run);
@@ -219,7 +220,8 @@ impl Store {
         Ok(())
     }
 
-    /// Gives up what nobody reads any more, and learns which data ids are dead.
+    /// Releases the generations and files that `retention` does not need, and records which data
+    /// ids are dead.
     pub(super) fn retain(&self, retention: &Retention) {
         let changes = lock(&self.changes);
         let mut kept = self.generations.read().expect("no holder of this lock panics").clone();
@@ -298,7 +300,8 @@ impl Changes {
     }
 }
 
-/// The keys at which files must end, so that each data id with so many bytes has files of its own.
+/// The keys at which files must end, so that each data id with at least `bytes_min` gets its own
+/// files.
 fn around_large_ids(rows: &[(&Key, Option<&Bytes>)], bytes_min: u64) -> Vec<Key> {
     let bytes = |(key, value): &(&Key, Option<&Bytes>)| key.len() + value.map_or(0, Bytes::len);
     let of_ids = rows.chunk_by(|one, next| id_of(one.0) == id_of(next.0));
@@ -306,7 +309,7 @@ fn around_large_ids(rows: &[(&Key, Option<&Bytes>)], bytes_min: u64) -> Vec<Key>
     large.map(|rows| id_of(rows[0].0)).flat_map(|id| [id, id + 1].map(start_of)).collect()
 }
 
-/// Whether the guess is right for a file of the oldest run, which hides nothing.
+/// Whether the guessed summary is exact for a file of the oldest run, whose rows hide no others.
 fn is_plain(file: &File) -> bool {
     file.tombstones == 0 && id_of(&file.first) == id_of(&file.last)
 }

@@ -14,13 +14,13 @@ use super::version::{self, SortedRun};
 use base::codec::{DecodeError, Reader, Writer};
 use std::sync::Arc;
 
-/// At least one of so many tombstones is looked up, and one of so many other rows. These are primes,
-/// so that a sample does not fall in step with a pattern of the rows.
+/// At least one in this many tombstones is looked up, and one in this many other rows. These are
+/// primes, so that a sample does not fall in step with a pattern of the rows.
 const TOMBSTONE_STRIDE: u64 = 127;
 const ROW_STRIDE: u64 = 1_021;
-/// At least one row is looked up for so many bytes.
+/// At least one row is looked up for every this many bytes.
 const STRIDE_BYTES: u64 = 128 << 10;
-/// The stride begins at one, and grows by one after so many rows.
+/// The stride begins at one, and grows by one after every this many rows.
 const RAMP_ROWS: u64 = 32;
 
 /// The rows of one data id in a file. Its sizes are bytes on the disk.
@@ -38,7 +38,8 @@ pub(super) struct Summary {
     pub parts: Vec<Part>,
     /// The bytes of the rows before compression.
     pub row_bytes: u64,
-    /// Nobody has counted yet, and the file may have data ids that no part names.
+    /// The rows have not been counted yet, so the file may have data ids that `parts` does not
+    /// list.
     pub is_guess: bool,
 }
 
@@ -53,7 +54,7 @@ impl Summary {
         self.parts.iter().map(|part| part.garbage).sum()
     }
 
-    /// What so many bytes of its rows take on the disk, if the whole file takes `file_bytes`.
+    /// The size on disk of `row_bytes` of its rows, if the whole file takes `file_bytes`.
     fn on_disk(&self, row_bytes: u64, file_bytes: u64) -> u64 {
         (u128::from(row_bytes) * u128::from(file_bytes) / u128::from(self.row_bytes.max(1))) as u64
     }
@@ -155,7 +156,7 @@ struct Sample {
 }
 
 impl Sample {
-    /// If the next row is picked: for how many rows it stands.
+    /// Returns how many rows the next row represents, if it is picked.
     fn weight(&mut self, stride_max: u64) -> Option<u64> {
         const ONE: u64 = 1 << 32;
         let stride = (1 + self.seen / RAMP_ROWS).min(stride_max.max(1));

@@ -1,19 +1,20 @@
 //! Decides when the tables are flushed, merged and scrubbed, and what happens on a full disk.
 //!
-//! A thread of the runtime drives an [`Upkeep`], or the simulator does. The driver brings the time,
-//! lets it [work](Upkeep::work), and runs its [tasks](Upkeep::take_tasks) on other threads. A flush
-//! waits for them only when the merges are so far behind that writers have stopped too.
+//! A thread of the runtime, or the simulator, drives an [`Upkeep`]. The driver supplies the time,
+//! calls [`Upkeep::work`], and runs the [tasks](Upkeep::take_tasks) on other threads. A flush waits
+//! for those tasks only when the merges are so far behind that writers have stopped too.
 //!
 //! # A full disk
 //!
-//! The disk is full when a flush does not fit, or when it lacks the [headroom](super::space). The node
-//! then refuses what takes space. Flushes and merges take turns on the driver's thread, and borrow
-//! from the reserve what they lack. The disk has room again once the reserve and the headroom are back.
+//! The disk is full when a flush does not fit, or when it lacks the [headroom](super::space). The
+//! node then refuses writes that need space. Flushes and merges take turns on the driver's thread,
+//! and borrow missing space from the reserve. The disk has room again once the reserve and the
+//! headroom are restored.
 //!
-//! A flush moves rows more than it copies them, since the log then gives up the segments that have the
-//! same rows. So one memtable's room is enough for one memtable after the other. The log itself may be
-//! blocked before that, and the flush that would free it waits until the log is durable. So the reserve
-//! also has a segment's room, which the log borrows.
+//! A flush needs little lasting space, because the log then frees the segments with the same rows.
+//! So space for one memtable is enough for any number of flushes in a row. However, the log itself
+//! may block first, and the flush that would free it waits until the log is durable. The reserve
+//! therefore also has space for one segment, which the log borrows.
 
 use super::planner::{self, Job, Situation, Urgency};
 use super::scrub::{Check, Scrubber};
@@ -30,21 +31,23 @@ use std::time::Duration;
 
 /// How often the free space is looked at, and a flush that did not fit is tried again.
 const CHECK_PERIOD: Duration = Duration::from_millis(500);
-/// The pause between two steps of a reserve that nobody waits for, or two looks at the free space.
+/// The pause between two steps of refilling the reserve in the background, and before the free
+/// space is checked again.
 const REFILL_PAUSE: Duration = Duration::from_millis(20);
-/// The tables are idle when nothing has been flushed for so long.
+/// The tables are idle when nothing has been flushed for this long.
 const IDLE_AFTER: Duration = Duration::from_secs(10);
-/// A quota may allow less than the file system has. What such a failure has taught holds for so long.
+/// How long a write that did not fit limits the size of jobs. A quota may allow less than the file
+/// system reports as free.
 const FAILURE_MEMORY: Duration = Duration::from_secs(30);
 
-/// Something that came of the work.
+/// An event that the upkeep reports to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
     /// A memtable is in the tables.
     Flushed {
         /// The job's id.
         id: u64,
-        /// The generation that shows it.
+        /// The first generation that contains it.
         generation: u64,
         /// How long it took.
         took: Duration,
@@ -58,24 +61,24 @@ pub enum Done {
         /// How long it took.
         took: Duration,
     },
-    /// So many bytes of the reserve were lent.
+    /// This many bytes of the reserve were lent.
     Lent(u64),
     /// The room that the tables have has changed.
     Room(Room),
-    /// How far the merges lag behind has changed. At 100, writers must wait.
+    /// The merges' backlog, from 0 to 100, has changed. At 100, writers must wait.
     Debt(u8),
-    /// Something that a report says has changed.
+    /// The report has changed.
     Report(Arc<Report>),
 }
 
 /// The state of the tables, for their node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The tables in numbers.
+    /// Statistics of the tables.
     pub stats: TablesStats,
     /// About the bytes that each data id would take without its garbage.
     pub live_bytes: BTreeMap<u64, u64>,
-    /// What new data may take before the disk is full.
+    /// How many bytes of new data fit before the disk counts as full.
     pub spare_bytes: u64,
     /// What the scrubber has found, and what to do about it.
     pub damage: Option<String>,
@@ -89,7 +92,7 @@ enum Kind {
     Scrub(Check),
 }
 
-/// What came of a [`Task`].
+/// The outcome of a [`Task`].
 pub struct Finished {
     task: Task,
     result: Result<(), TablesError>,
@@ -97,7 +100,7 @@ pub struct Finished {
 }
 
 impl Task {
-    /// Does it. The outcome is for [`Upkeep::finished`].
+    /// Runs the task. Pass the outcome to [`Upkeep::finished`].
     pub fn run(self, tables: &dyn Tables, clock: &dyn Fn() -> Mono) -> Finished {
         let started = clock();
         let result = match &self.0 {
@@ -108,11 +111,11 @@ impl Task {
     }
 }
 
-/// What is done at a time.
+/// One step of [`Upkeep::work`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Work {
     Flush,
-    /// Gives the blocked log what it needs.
+    /// Lends space to the blocked log.
     Lend,
     /// Asks the planner for a job.
     Plan,
@@ -120,16 +123,16 @@ enum Work {
     Check,
 }
 
-/// What a client has asked for with [`Upkeep::request_purge`].
+/// The state of a purge; see [`Upkeep::request_purge`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purge {
     None,
     AfterNextFlush,
-    /// It may still read so many bytes. Without this bound, new deletes could keep it going.
+    /// It may still read this many bytes. Without this bound, new deletes could keep it going.
     Running(u64),
 }
 
-/// What waits to be done for some tables.
+/// Schedules the background work of one node's tables.
 pub struct Upkeep {
     /// How many merges may run at a time.
     threads: usize,
@@ -143,22 +146,23 @@ pub struct Upkeep {
     planned_with: Urgency,
     purge: Purge,
     scrubber: Scrubber,
-    /// What the log needs, and whether it was lent that.
+    /// The bytes that the blocked log needs, and whether they have been lent.
     log_needs: u64,
     log_has: bool,
     is_full: bool,
-    /// After a merge or the reserve did not fit: the room that jobs get at most, and until when.
+    /// Set after a merge or the reserve did not fit: the most space that a job may use, and until
+    /// when.
     failure: Option<(u64, Mono)>,
     flushed_at: Mono,
     flush_at: Mono,
     check_at: Mono,
-    /// What the driver was last told.
+    /// The room, backlog and report that were last sent to the driver.
     told: (Room, u8, Option<Arc<Report>>),
     done: Vec<Done>,
 }
 
 impl Upkeep {
-    /// For tables that have just been opened, and whose merges may use so many threads.
+    /// Creates the upkeep for newly opened tables. Up to `threads` merges may run at a time.
     pub fn new(now: Mono, threads: usize) -> Upkeep {
         Upkeep {
             threads,
@@ -182,37 +186,39 @@ impl Upkeep {
         }
     }
 
-    /// A memtable is to be written out.
+    /// Queues a memtable for flushing.
     pub fn flush(&mut self, job: FlushJob) {
         self.flushes.push_back(job);
     }
 
-    /// The node says what it still reads.
+    /// Sets which generations and keys the node still reads.
     pub fn retain(&mut self, retention: Retention) {
         (self.retention, self.may_plan) = (Some(retention), true);
     }
 
-    /// Makes far less garbage than usual worth a merge, once the next memtable is flushed.
+    /// Starts a purge after the next flush. A purge merges files even for small amounts of garbage.
     pub fn request_purge(&mut self) {
         self.purge = Purge::AfterNextFlush;
     }
 
-    /// The log is blocked until there are so many bytes for it; zero says that it goes on.
+    /// Reports that the log is blocked until it gets `bytes` of space. Zero means that it is not
+    /// blocked.
     pub fn log_needs(&mut self, bytes: u64) {
         (self.log_needs, self.log_has) = (bytes, false);
     }
 
-    /// What is to run on other threads.
+    /// Takes the tasks that the driver must run on other threads.
     pub fn take_tasks(&mut self) -> Vec<Task> {
         std::mem::take(&mut self.tasks)
     }
 
-    /// What came of the work since this was last asked.
+    /// Takes the events since the last call.
     pub fn done(&mut self) -> Vec<Done> {
         std::mem::take(&mut self.done)
     }
 
-    /// A task has ended. A merge that did not fit is no reason to refuse writes: the next is smaller.
+    /// Records the outcome of a task. A merge that did not fit does not make the disk count as
+    /// full; the next merge is smaller instead.
     pub fn finished(&mut self, finished: Finished, now: Mono) -> Result<(), TablesError> {
         let Finished { task, result, took } = finished;
         let job = match task.0 {
@@ -238,13 +244,13 @@ impl Upkeep {
         result
     }
 
-    /// When there is something to do, if nothing new comes.
+    /// When [`Upkeep::work`] must be called next, unless new input arrives first.
     pub fn due(&self) -> Mono {
         let times = self.agenda().into_iter().flatten().map(|(_, at)| at);
         times.min().expect("a check is always due")
     }
 
-    /// Does one thing that is due. `clock` tells the time as it goes on meanwhile.
+    /// Does one step that is due. It reads `clock` again after slow operations.
     pub fn work(
         &mut self,
         tables: &dyn Tables,
@@ -272,8 +278,9 @@ impl Upkeep {
 
     /// What there is to do, the most urgent first, and when it may be done.
     ///
-    /// The log comes after flushes, which free it without being lent anything. Planning is quick, and
-    /// keeps the other threads busy during a flush. On a full disk it includes the merge, and comes last.
+    /// Lending to the log comes after flushes, because a flush frees the log's space without a
+    /// loan. Planning is quick, and comes first to keep the other threads busy during a flush. On a
+    /// full disk, planning also runs the merge, so it comes last.
     fn agenda(&self) -> [Option<(Work, Mono)>; 5] {
         let waits = self.told.1 >= 100 && !self.running.is_empty();
         let flush = (!self.flushes.is_empty() && !waits).then_some((Work::Flush, self.flush_at));
@@ -301,8 +308,8 @@ impl Upkeep {
         if self.is_full {
             self.lend_for(store, bytes)?;
         }
-        // An iterator over a memtable owns nothing; only its type can't say so, and `ingest` asks
-        // that the iterator lives no less than what it yields.
+        // `ingest` borrows the iterator for as long as its rows, which the borrow checker allows
+        // only without a destructor. The iterator owns nothing, so `ManuallyDrop` leaks nothing.
         let ingest = || tables.ingest(&mut *ManuallyDrop::new(job.rows.rows()));
         let mut written = ingest();
         if written == Err(TablesError::Full) {
@@ -392,15 +399,15 @@ impl Upkeep {
         self.check_at = now + CHECK_PERIOD;
         self.may_plan |= self.failure.take_if(|(_, until)| *until <= now).is_some();
         let space = store.space();
-        // What the merges of a full disk free late would be room that nobody could use. But they can
-        // go on for minutes, so the reserve comes first if the disk has ample room without them.
+        // On a full disk, the reserve is refilled only after the merges, which need its space. But
+        // merges can go on for minutes, so it is refilled first if the disk has ample room anyway.
         let is_ample = space.spare() >= space.reserve_wanted && self.failure.is_none();
         if !self.log_has && (!self.is_full || !self.may_plan || is_ample) {
             self.refill(store, now)?;
         }
         let stats = store.stats();
         if self.purge == Purge::None && store.passed.load(Ordering::Relaxed) > stats.rows {
-            // These reads have cost as much as the merges will.
+            // Passing these tombstones has already cost the reads as much as a purge will.
             store.passed.store(0, Ordering::Relaxed);
             self.purge = Purge::Running(stats.disk_bytes);
         }
@@ -434,12 +441,12 @@ impl Upkeep {
         Ok(())
     }
 
-    /// Lends what the disk lacks for files of so many bytes.
+    /// Lends as much of the reserve as the disk lacks for new files of `bytes`.
     fn lend_for(&mut self, store: &Store, bytes: u64) -> Result<u64, TablesError> {
         self.lend(store, (bytes + overhead_bytes(store)).saturating_sub(store.space().free))
     }
 
-    /// Gives up to so much of the reserve to what comes next, and returns how much it was.
+    /// Lends up to `bytes` of the reserve, marks the disk as full, and returns how much was lent.
     fn lend(&mut self, store: &Store, bytes: u64) -> Result<u64, TablesError> {
         let lent = store.lend(bytes)?;
         self.may_plan |= !std::mem::replace(&mut self.is_full, true);
@@ -480,7 +487,8 @@ impl Upkeep {
     }
 }
 
-/// About what a change takes besides its rows: a manifest, and the last pages of its files.
+/// The approximate space that a change needs besides its rows: a manifest, and the last pages of
+/// its files.
 fn overhead_bytes(store: &Store) -> u64 {
     store.medium.manifest_bytes() + store.options.file_bytes_max / 256
 }

@@ -20,7 +20,7 @@ pub(super) struct SortedRun {
     pub id: u64,
     /// Never empty.
     pub files: Vec<Arc<File>>,
-    /// The bytes before each file, and in the end those of all.
+    /// The bytes before each file, followed by the total.
     offsets: Vec<u64>,
     pub garbage: u64,
     /// The bytes of its largest file.
@@ -170,7 +170,7 @@ impl Version {
         Version { runs: runs.into_values().rev().collect() }
     }
 
-    /// The same without the files that overlap none of these ranges.
+    /// Returns this version without the files that overlap none of these ranges.
     pub fn only(&self, ranges: &[KeyRange]) -> Version {
         let part = |run: &Arc<SortedRun>| {
             let positions = BTreeSet::from_iter(ranges.iter().flat_map(|it| run.positions(it)));
@@ -180,7 +180,8 @@ impl Version {
         Version { runs: self.runs.iter().filter_map(part).collect() }
     }
 
-    /// The same for readers of these ranges. Reading another file is an error from now on.
+    /// Returns this version with only the files that these ranges need. Reading any other file
+    /// fails.
     pub fn released(&self, ranges: &[KeyRange]) -> Version {
         let release = |run: &Arc<SortedRun>| {
             let mut is_read = vec![false; run.files.len()];
@@ -206,7 +207,7 @@ impl Version {
     }
 }
 
-/// Every other file has a row.
+/// Only a released file has no rows.
 fn is_released(file: &File) -> bool {
     file.rows == 0
 }

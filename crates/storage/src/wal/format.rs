@@ -161,7 +161,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
-/// What one shard's state is when a segment opens.
+/// The state of one shard at the start of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opening {
     pub shard: ShardId,
@@ -172,14 +172,15 @@ pub(super) struct Opening {
     pub replica: Option<(ReplicaId, Bytes)>,
 }
 
-/// What a record means for the state of its shard, entries without their content.
+/// A record's effect on the state of its shard. For an entry, it has the location but not the
+/// content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Anything but entries.
     Record(Record),
-    /// An entry stands `at` bytes into the batch and takes `bytes`; all from `index` on are gone.
+    /// An entry of `bytes` at offset `at` in the batch. It replaces all entries from `index` on.
     Entry { shard: ShardId, index: Index, term: Term, at: u32, bytes: u32 },
-    /// The same for an entry that was copied here from a segment to be released.
+    /// An entry that was copied here, so that its old segment can be released.
     Carried { shard: ShardId, index: Index, term: Term, at: u32, bytes: u32 },
     /// A shard's state as the segment opens.
     Opening(Opening),
@@ -312,7 +313,7 @@ impl Batch {
         self.steps.push(Step::Opening(opening));
     }
 
-    /// The batch as it stands in the segment at `at`.
+    /// Returns the bytes of the batch, to be written at `at`.
     pub fn finish(&mut self, at: Position, durable: Position) -> &[u8] {
         let payload_bytes = self.payload_bytes() as u32;
         let buffer = self.out.buffer();
@@ -327,8 +328,8 @@ impl Batch {
 /// Bytes that a shard adds to an opening, besides replicas and notes.
 const SHARD_BYTES: usize = 128;
 
-/// Bytes that the opening of a segment may grow by when the records of these batches are followed. A
-/// shard stands there once, however many records speak of it.
+/// The most bytes by which these batches can enlarge the opening of a segment. Each shard appears
+/// there once, however many records it has.
 pub(super) fn opening_growth(batches: &[Batch]) -> usize {
     let mut growth: BTreeMap<ShardId, (usize, usize)> = BTreeMap::new();
     for step in batches.iter().flat_map(|batch| &batch.steps) {
@@ -390,8 +391,8 @@ pub(super) fn start_bytes(start: &LogStart) -> usize {
     24 + replicas.iter().map(|set| 4 + 16 * set.len()).sum::<usize>()
 }
 
-/// Reads the records of a payload that stands `BATCH_HEADER_BYTES` into its batch, one by one, and
-/// the content of each entry among them.
+/// Reads the records of a payload one by one, with the content of each entry. The payload starts at
+/// offset `BATCH_HEADER_BYTES` of its batch.
 pub(super) struct Payload {
     reader: Reader,
     total: usize,

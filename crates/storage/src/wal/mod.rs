@@ -8,27 +8,27 @@
 //!
 //! # Segments
 //!
-//! The log is a row of files of one fixed size, the segments, numbered for ever upwards. A segment
-//! is filled with zeros before it is used, so that writing to it changes no file metadata, and a
-//! segment that nobody needs any more becomes a later one, under a new number. The number (and the
-//! owner of the directory) is in every checksum: what a recycled file held before can't be taken
-//! for something new.
+//! The log is a sequence of files of one fixed size, the segments, whose numbers are never reused.
+//! A segment is filled with zeros before it is used, so that writing to it changes no file
+//! metadata, and a segment that is no longer needed is recycled under a new number. The checksums
+//! cover that number and the directory's owner, so the old content of a recycled file cannot be
+//! mistaken for new records.
 //!
 //! A segment opens with the state of every shard: hard state, where its log starts and ends, its
 //! replica. So a segment is needed only for the *entries* in it, and once those are compacted,
 //! truncated, or copied to the head of the log, it can go.
 //!
-//! A shard that has been silent for long still has its last entries here, in case somebody asks for
-//! them, while others write gigabytes. So a few entries that keep a segment are copied as soon as
-//! some segments stand behind it, as often as they are in the way: that costs a sixteenth of what is
-//! written at most. More than a few are copied once, when many segments wait for them; what is in the
-//! way a second time is reported in [`WalStats::pinned`], and its shard should flush or send a
-//! snapshot.
+//! An idle shard keeps its last entries here, in case a follower needs them, while other shards
+//! write gigabytes. If only a few entries keep the oldest segment alive, they are copied to the
+//! head as soon as some newer segments exist, and again whenever necessary. That adds at most a
+//! sixteenth to the bytes written. A larger amount is copied only once, when the log has grown to
+//! many segments. If those entries keep the oldest segment alive a second time,
+//! [`WalStats::pinned`] reports them, and their shard should flush or send a snapshot.
 //!
 //! # Torn tail or corruption
 //!
-//! A crash may leave any part of what was not synced. After it, the log ends with the last batch
-//! that is whole. But a flipped bit in an old batch looks just like a torn one, and treating it as
+//! A crash may leave any part of what was not synced. After recovery, the log ends with the last
+//! intact batch. But a flipped bit in an old batch looks just like a torn one, and treating it as
 //! the end would silently drop all that follows, acknowledged or not (Alagappan et al.,
 //! "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). What tells them apart is that
 //! each batch says up to where the log was durable when it was written:
@@ -42,22 +42,23 @@
 //!                                           C goes with it; neither was acknowledged.
 //! ```
 //!
-//! A segment says where the one before it ends, so everywhere but in the newest segment any bad
-//! byte is corruption. When the log is idle, [`Wal::maintain`] writes an empty batch after the last
-//! one, without a sync of its own, which vouches for it.
+//! Each segment records where the previous one ends, so a bad byte in any segment but the newest is
+//! corruption. When the log is idle, [`Wal::maintain`] appends an empty batch without syncing it,
+//! which records that the last real batch is durable.
 //!
 //! # A full disk
 //!
 //! One spare segment is always kept in reserve, fully allocated. Entries are refused with
 //! [`WalError::Full`] before anything is written unless they fit without touching it; hard states,
 //! compaction marks, and entries that the caller declares urgent (deletes) may use it. Compaction
-//! then frees segments, which become the reserve again: the log recovers unaided.
+//! then frees segments, which refill the reserve without an operator's help.
 //!
-//! The tables live on the same disk, and only what they hold can leave the log. So when they have
-//! no room either ([`Wal::set_low_on_space`]) the log makes itself small: it keeps no spare beyond the
-//! reserve, and copies a few entries to the head at once if they are all that keeps a segment. The
-//! same when it lacks the reserve itself: then it may be the log that fills the disk, with segments
-//! that are almost empty, and such a copy may use what is left of the reserve, for it brings more.
+//! The tables share the disk, and entries can leave the log only after the tables have their rows.
+//! So when the tables lack space too ([`Wal::set_low_on_space`]), the log shrinks: it keeps no
+//! spare beyond the reserve, and if only a few entries keep a segment alive, it copies them to the
+//! head at once. It also copies them at once when its own reserve is missing, since its nearly
+//! empty segments may be what fills the disk. Such a copy may use the rest of the reserve, because
+//! it frees more than it takes.
 //!
 //! # A failed sync
 //!
@@ -89,15 +90,14 @@ use std::io;
 /// Where the log's files are, below the data directory.
 pub const WAL_DIRECTORY: &str = "wal";
 
-/// How the log is kept.
+/// The options of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WalOptions {
     /// Bytes of a segment; default 16 MiB. A batch, and so an entry, is at most half of it. The
-    /// log keeps the size that it was created with only for segments that exist; it may be changed
-    /// between two starts.
+    /// size may change between two starts, and existing segments then keep theirs.
     pub segment_bytes: u64,
-    /// Segments from which on entries that keep the oldest one are copied to the head, if they are
-    /// more than a few; default 8, so that a node's log stays near 128 MiB.
+    /// With more segments than this, the entries that keep the oldest one alive are copied to the
+    /// head even if they are many; default 8, so that a node's log stays near 128 MiB.
     pub segments_soft: usize,
     /// Spare segments to keep ready, the reserve among them; default 2, so that a write never waits
     /// for a file to be filled. At least 1.
@@ -123,50 +123,50 @@ impl Default for WalOptions {
     }
 }
 
-/// One thing to be remembered for a shard. Records of one [`Wal::append`] survive a crash in order:
-/// all up to some point, and none after.
+/// A change to a shard's durable state. After a crash, a prefix of the records of one
+/// [`Wal::append`] survives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// Term, vote and commit index.
     HardState {
-        /// Whose.
+        /// The shard.
         shard: ShardId,
         /// The new one.
         state: HardState,
     },
-    /// Entries, contiguous; whatever the log held from the first one's index on is forgotten.
+    /// Contiguous entries. They replace all entries from the first one's index on.
     Entries {
-        /// Whose.
+        /// The shard.
         shard: ShardId,
         /// The entries.
         entries: Vec<Entry>,
     },
     /// Entries up to `start.index` are no longer needed: their effects are in the tables.
     LogStart {
-        /// Whose.
+        /// The shard.
         shard: ShardId,
         /// Where the log starts now.
         start: LogStart,
     },
     /// All entries are forgotten and the log starts over, after a snapshot.
     Reset {
-        /// Whose.
+        /// The shard.
         shard: ShardId,
         /// Where the log starts now.
         start: LogStart,
     },
-    /// Which replica of the shard lives here, and whatever else its host wants back.
+    /// Which replica of the shard is on this node, with metadata of the caller.
     Replica {
-        /// Whose.
+        /// The shard.
         shard: ShardId,
         /// Its id.
         replica: ReplicaId,
-        /// For the host alone.
+        /// Opaque bytes, which recovery returns to the caller.
         about: Bytes,
     },
-    /// The replica is gone, with all that was remembered for its shard.
+    /// Removes the replica, and all state of its shard.
     Drop {
-        /// Whose.
+        /// The shard.
         shard: ShardId,
     },
 }
@@ -186,7 +186,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// What the log remembered for one shard.
+/// The recovered state of one shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveredShard {
     /// Term, vote and commit index.
@@ -195,11 +195,11 @@ pub struct RecoveredShard {
     pub log_start: LogStart,
     /// All entries after `log_start.index`.
     pub entries: Vec<Entry>,
-    /// Which replica lives here, and what its host noted, if a [`Record::Replica`] said so.
+    /// The replica and its metadata from the last [`Record::Replica`], if there was one.
     pub replica: Option<(ReplicaId, Bytes)>,
 }
 
-/// What the log remembered.
+/// The state that was recovered from the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     /// For each shard.
@@ -208,7 +208,7 @@ pub struct Recovered {
     pub torn: Option<Position>,
 }
 
-/// Why the log could not do something.
+/// Why an operation on the log failed.
 #[derive(Debug)]
 pub enum WalError {
     /// There is no room. Nothing was written; urgent records may still fit.
@@ -229,10 +229,10 @@ pub enum WalError {
     Io {
         /// What was being done, to which file.
         doing: String,
-        /// What it said.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// Bytes that were durable have changed.
+    /// Stored data is corrupt.
     Corrupt {
         /// The file.
         path: String,
@@ -252,9 +252,9 @@ pub enum WalError {
     Foreign {
         /// The file.
         path: String,
-        /// Whose it should be.
+        /// The incarnation of this directory.
         expected: u64,
-        /// Whose it is.
+        /// The incarnation in the file.
         seen: u64,
     },
     /// The log was written by another version.
@@ -312,13 +312,13 @@ impl std::error::Error for WalError {}
 /// Whether the log has room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Space {
-    /// The reserve is whole.
+    /// The reserve is available.
     Ample,
     /// The reserve is in use or can't be made: entries are refused unless they are urgent.
     Full,
 }
 
-/// The log in numbers.
+/// Statistics of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WalStats {
     /// Segments in use.
@@ -335,8 +335,8 @@ pub struct WalStats {
     pub durable: Position,
     /// Whether there is room.
     pub space: Space,
-    /// Shards with many entries that keep the oldest segment although they were copied once: flush
-    /// them or send a snapshot. With the first such index.
+    /// The shards whose entries keep the oldest segment alive although they were copied once, each
+    /// with the first such index. They should flush or send a snapshot.
     pub pinned: Vec<(ShardId, Index)>,
     /// Syncs of the log so far.
     pub syncs: u64,
@@ -351,7 +351,8 @@ enum Claim {
     Entries,
     /// The reserve without its last part.
     UrgentEntries,
-    /// Everything: without entries, or with a few that are copied to free a segment.
+    /// All of the reserve. It is for records without entries, and for a few entries that are copied
+    /// to free a segment.
     Marks,
 }
 
@@ -361,8 +362,8 @@ const MARKS_SHARE: u64 = 8;
 /// The entries of a segment are few if they take no more than this share of one.
 const FEW_SHARE: u64 = 16;
 
-/// Segments from which on a few entries that keep the oldest one are copied to the head: by then
-/// what is being flushed has mostly left by itself.
+/// With more segments than this, a few entries that keep the oldest one alive are copied to the
+/// head. By then, running flushes have usually released theirs.
 const SEGMENTS_FEW: usize = 3;
 
 #[derive(Debug)]
@@ -404,12 +405,12 @@ pub struct Wal {
     /// The disk was found full; how many calls of [`Wal::maintain`] to let pass before trying
     /// again, since a try writes up to a segment of zeros.
     full_for: u32,
-    /// Others need the room on the disk.
+    /// The tables lack disk space, so the log should take as little as it can.
     is_low_on_space: bool,
     spare_names: u64,
     head: Position,
     durable: Position,
-    /// An empty batch vouches for everything before this position.
+    /// An empty batch records that everything before this position is durable.
     vouched: Position,
     poisoned: Option<String>,
     syncs: u64,
@@ -434,7 +435,7 @@ impl Wal {
         recover::create(disk, options)
     }
 
-    /// Opens the log and says what it remembers.
+    /// Opens the log, and returns the recovered state.
     pub fn open(disk: Box<dyn Disk>, options: WalOptions) -> Result<(Wal, Recovered), WalError> {
         recover::open(disk, options)
     }
@@ -448,8 +449,8 @@ impl Wal {
     }
 
     /// Like [`Wal::append`] for entries that must pass on a full disk: those that free space. They
-    /// leave the last part of the reserve to records without entries, so that the compaction marks
-    /// that bring new room can always be written.
+    /// leave the last part of the reserve to records without entries, so that the
+    /// [`Record::LogStart`] records, which free segments, can always be written.
     pub fn append_urgent(&mut self, records: &[Record]) -> Result<(), WalError> {
         self.write(records, Claim::UrgentEntries)
     }
@@ -493,7 +494,7 @@ impl Wal {
         Ok(false)
     }
 
-    /// Whether others on the same disk lack room, so that the log should take as little as it can.
+    /// Sets whether the tables lack disk space, in which case the log takes as little as it can.
     pub fn set_low_on_space(&mut self, is_low_on_space: bool) {
         self.is_low_on_space = is_low_on_space;
     }
@@ -535,12 +536,12 @@ impl Wal {
         segments + self.spares.len() as u64 * self.options.segment_bytes + filling
     }
 
-    /// Bytes of a segment: what the log needs in one piece to go on.
+    /// The size of a segment, which is the space that a blocked log needs to continue.
     pub fn segment_bytes(&self) -> u64 {
         self.options.segment_bytes
     }
 
-    /// The log in numbers.
+    /// Statistics of the log.
     pub fn stats(&self) -> WalStats {
         WalStats {
             segments: self.segments.len(),
@@ -556,7 +557,7 @@ impl Wal {
         }
     }
 
-    /// Why the log takes nothing more, if so.
+    /// The failure that has poisoned the log, if any.
     pub fn poisoned(&self) -> Option<&str> {
         self.poisoned.as_deref()
     }
@@ -731,7 +732,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Lets the oldest segment go if nobody needs it.
+    /// Releases the oldest segment if none of its entries is needed.
     fn release(&mut self) -> Result<bool, WalError> {
         let oldest = self.segments.front().expect("a log has a segment").number;
         if self.segments.len() < 2 || self.shards.live(oldest).entries > 0 {
@@ -753,12 +754,12 @@ impl Wal {
         Ok(true)
     }
 
-    /// Spares above this are deleted: only the reserve stays while others need the room.
+    /// Spares above this number are deleted. Only the reserve stays while disk space is low.
     fn spares_max(&self) -> usize {
         if self.is_low_on_space { 1 } else { self.options.spares_max }
     }
 
-    /// Deletes a spare that others need more.
+    /// Deletes an extra spare while disk space is low.
     fn give_back(&mut self) -> Result<bool, WalError> {
         if !self.is_low_on_space || self.spares.len() <= self.spares_max() {
             return Ok(false);
@@ -769,7 +770,8 @@ impl Wal {
         Ok(true)
     }
 
-    /// Removes a file; at once and for good if somebody waits for its room.
+    /// Removes a file. While disk space is low, it also syncs the directory, so that the space is
+    /// free at once.
     fn give_up(&mut self, file: FileId, path: &str) -> io::Result<()> {
         self.disk.close(file);
         self.disk.remove(path)?;
@@ -794,7 +796,7 @@ impl Wal {
 
     /// Does a piece of work on the spares, if one is wanted and the disk has room.
     fn fill_spare(&mut self) -> Result<bool, WalError> {
-        // Even where there are enough for now: an append may want one more.
+        // Count down even if there are enough spares now, since an append may need another.
         if self.full_for > 0 {
             self.full_for -= 1;
             return Ok(false);
@@ -832,7 +834,7 @@ impl Wal {
         if to == self.options.segment_bytes { self.finish_spare() } else { Ok(true) }
     }
 
-    /// Gives the space back, so that others may use it to recover.
+    /// Deletes the unfinished spare, so that the tables can use its space.
     fn give_up_filling(&mut self) -> Result<bool, WalError> {
         self.full_for = FULL_PAUSE;
         if let Some(filling) = self.filling.take() {
@@ -852,8 +854,8 @@ impl Wal {
         Ok(true)
     }
 
-    /// Copies some of the entries that keep the oldest segment to the head, if too many segments
-    /// wait for it, and they are few or were not copied before.
+    /// Copies some entries from the oldest segment to the head, if the log has too many segments,
+    /// and those entries are few or were not copied before.
     fn carry(&mut self) -> Result<bool, WalError> {
         let oldest = self.segments.front().expect("a log has a segment").number;
         let few = self.shards.live(oldest).bytes <= self.options.segment_bytes / FEW_SHARE;
@@ -871,7 +873,7 @@ impl Wal {
         let mut chosen = Vec::new();
         for (shard, index, location) in self.shards.in_segment(oldest) {
             if location.carried && !few {
-                // Copied once already: whoever holds it must flush or send a snapshot.
+                // It was copied once already, so its shard must flush or send a snapshot.
                 return Ok(false);
             }
             bytes += location.bytes as usize + format::RECORD_HEAD_BYTES;
@@ -887,7 +889,7 @@ impl Wal {
         }
         let mut batch = Batch::new(self.options.owner, bytes);
         by_shard.iter().for_each(|(shard, entries)| batch.carried(*shard, entries));
-        // All of a few fit one batch, so that the segment is free behind it.
+        // A few entries fit into one batch, so this copy frees the segment.
         let claim = if few && short { Claim::Marks } else { Claim::Entries };
         match self.make_room(std::slice::from_ref(&batch), claim) {
             Err(WalError::Full) => return Ok(false),
@@ -944,7 +946,7 @@ impl Wal {
     }
 
     /// Writes an empty batch after the last one, to say that all before it is durable. It is not
-    /// synced, and the next batch takes its place.
+    /// synced, and the next batch overwrites it.
     fn vouch(&mut self) -> Result<(), WalError> {
         let (at, bytes) = (self.head, batch_bytes(0));
         if self.vouched == at || at.offset + bytes > self.current().bytes {
@@ -959,12 +961,12 @@ impl Wal {
     }
 }
 
-/// The largest payload of one batch: half a segment, without its head.
+/// The largest payload of one batch: half a segment, less the headers.
 fn payload_max(segment_bytes: u64) -> usize {
     (segment_bytes / 2 - SEGMENT_HEADER_BYTES) as usize - BATCH_HEADER_BYTES
 }
 
-/// The head of segment `number`.
+/// The header of segment `number`.
 fn header(options: &WalOptions, number: u64, before: Position) -> SegmentHeader {
     SegmentHeader { segment_bytes: options.segment_bytes, owner: options.owner, number, before }
 }

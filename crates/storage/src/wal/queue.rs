@@ -10,24 +10,26 @@
 //!
 //! # A full disk
 //!
-//! What the node has taken up may use the log's reserve, and it takes up no more once it hears that
-//! the log is full. If even the reserve does not suffice, records wait here, in order, until there
-//! is room. Room comes from compaction: a [`Record::LogStart`] says that entries are needed no more.
-//! Such a mark would wait behind the very entries that wait for the room it brings, so it may
-//! overtake them, into the last part of the reserve that the log keeps for it:
+//! Writes that the node has already accepted may use the log's reserve, and the node accepts no
+//! more once it learns that the log is full. If the reserve is not enough, records wait here, in
+//! order, until there is space. Space comes from compaction: a [`Record::LogStart`], called a
+//! *mark* here, says that older entries are no longer needed. A mark could be stuck behind the
+//! entries that wait for the space it frees. So it may overtake them, and use the last part of the
+//! reserve, which the log keeps for it:
 //!
 //! ```text
 //! waiting:  hard state s2 | entries s2 90.. | start s2 = 40 | entries s1 7.. | start s1 = 5
 //! written:  start s2 = 40, start s1 = 5                  the others keep their order
 //! ```
 //!
-//! That is safe because a mark only forgets entries that are durable already: 40 lies below
-//! whatever waits, and no record between depends on the forgotten ones. A crash in between leaves a
-//! log that starts later and otherwise is as if the waiting records had never been handed over. A
-//! mark that does not lie below the waiting entries of its shard, or that stands behind a record
-//! which makes the shard's log again, keeps its place.
+//! This is safe because a mark drops only entries that are already durable: 40 is below all waiting
+//! entries of its shard, and no waiting record depends on the dropped ones. After a crash in
+//! between, the log starts later, and is otherwise as if the waiting records had never been queued.
+//! A mark keeps its place if it is not below the waiting entries of its shard, or if it follows a
+//! record that resets, creates or drops the shard's replica.
 //!
-//! Whoever drives a [`WriteQueue`] brings the time: a thread of the runtime, or the simulator.
+//! The driver of a [`WriteQueue`], which is a thread of the runtime or the simulator, supplies the
+//! time.
 
 use super::{IoClass, Record, Space, Wal, WalError};
 use crate::disk::Room;
@@ -39,7 +41,7 @@ use std::time::Duration;
 const APPEND_BYTES: usize = 4 << 20;
 /// The usual size of a slice of the topics' class.
 const SLICE_BYTES: usize = 128 << 10;
-/// A larger backlog is written in about so many slices, so that topics keep up on a slow disk.
+/// A larger backlog is written in about this many slices, so that topics keep up on a slow disk.
 const SLICES: usize = 4;
 /// A backlog of up to this share of a slice needs no sync of its own.
 const LITTLE_SHARE: usize = 4;
@@ -67,7 +69,7 @@ pub struct WriteQueue {
     topics: VecDeque<Piece>,
     topics_bytes: usize,
     slice_bytes: usize,
-    /// The last write has left them waiting for the other class.
+    /// The last sync served the other class while topics waited, so they go next.
     is_topics_turn: bool,
     /// The first of `waiting` did not fit, and is tried again then.
     retry_at: Option<Mono>,
@@ -81,13 +83,13 @@ impl Default for WriteQueue {
 }
 
 impl WriteQueue {
-    /// One that writes the records of topics in slices of about so many bytes.
+    /// Creates a queue that writes the records of topics in slices of about `slice_bytes`.
     pub fn with_slices(slice_bytes: usize) -> WriteQueue {
         let (waiting, topics, topics_bytes, is_topics_turn, retry_at, room) = Default::default();
         WriteQueue { waiting, topics, topics_bytes, slice_bytes, is_topics_turn, retry_at, room }
     }
 
-    /// Puts records in line; once they are durable, so is their class up to this ticket.
+    /// Queues records. Once they are durable, so are all records of their class up to this ticket.
     pub fn enqueue(&mut self, class: IoClass, ticket: u64, records: Vec<Record>) {
         let (queue, bytes_max) = match class {
             IoClass::Normal => (&mut self.waiting, APPEND_BYTES),
@@ -148,7 +150,8 @@ impl WriteQueue {
         postponed
     }
 
-    /// Moves at least so many bytes of the topics' class behind what waits, if it has them.
+    /// Moves at least `bytes` of the topics' records to the end of `waiting`, or all if there are
+    /// fewer.
     fn admit_topics(&mut self, mut bytes: usize) {
         while bytes > 0
             && let Some(piece) = self.topics.pop_front()
@@ -186,8 +189,8 @@ impl WriteQueue {
 
     /// Appends, or says that there is no room.
     ///
-    /// The node counts on what it has already taken up, so that may use the reserve; it refuses new
-    /// writes as soon as it hears that the log is full.
+    /// The node relies on the writes that it has already accepted, so these may use the reserve. It
+    /// refuses new writes as soon as it learns that the log is full.
     fn append(&mut self, wal: &mut Wal, records: &[Record]) -> Result<bool, WalError> {
         if fits(wal.append(records))? {
             return Ok(true);
@@ -200,7 +203,8 @@ impl WriteQueue {
         fits(wal.append_urgent(records))
     }
 
-    /// Writes the marks that may go before what waits. True: they made room, or may have.
+    /// Writes the marks that may overtake the waiting records. Returns whether that may have freed
+    /// space.
     fn let_marks_overtake(&mut self, wal: &mut Wal) -> Result<bool, WalError> {
         let marks = take_marks(&mut self.waiting);
         if marks.is_empty() {
@@ -214,8 +218,8 @@ impl WriteQueue {
         Ok(true)
     }
 
-    /// A piece of housekeeping, for a log that takes as little as it can where others lack room
-    /// (`tight`). True: there is more to do.
+    /// Does one step of the log's housekeeping, and returns whether there is more to do. For
+    /// `is_low_on_space`, see [`Wal::set_low_on_space`].
     pub fn maintain(&mut self, wal: &mut Wal, is_low_on_space: bool) -> Result<bool, WalError> {
         if wal.needs_sync() {
             wal.sync()?;
@@ -264,8 +268,8 @@ fn take_marks(waiting: &mut VecDeque<Piece>) -> Vec<Record> {
     marks
 }
 
-/// Whether `record` is a mark that lies below all that waits before it. `barriers` says for each
-/// shard what that is.
+/// Whether `record` is a mark below all entries that wait before it. `barriers` tracks the lowest
+/// waiting index of each shard.
 fn overtakes(record: &Record, barriers: &mut BTreeMap<ShardId, Index>) -> bool {
     let (shard, lowest) = match record {
         Record::LogStart { shard, start } => {

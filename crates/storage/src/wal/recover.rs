@@ -1,4 +1,4 @@
-//! Making a log, and reading one back after whatever happened to it.
+//! Creates a log, and recovers one after a stop or a crash.
 
 use super::format::{
     self, BATCH_ALIGN, BATCH_HEADER_BYTES, Batch, BatchHeader, HeaderFault, SEGMENT_HEADER_BYTES,
@@ -14,7 +14,8 @@ use base::{Bytes, Entry, ShardId};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-/// The first bytes of segment `number`, and where its first batch of news goes.
+/// The position of the first new batch in segment `number`, and the bytes before it: the header and
+/// the opening.
 pub(super) fn opening(
     shards: &Shards,
     options: &WalOptions,
@@ -72,7 +73,7 @@ pub(super) fn create(disk: &mut dyn Disk, options: &WalOptions) -> Result<(), Wa
     write().map_err(io_error(format!("creating the log in {place}")))
 }
 
-/// Whether a file in a directory that was never formatted whole is more than a leftover.
+/// Whether a file contains log records, rather than being left over from an interrupted formatting.
 fn holds_something(
     disk: &mut dyn Disk,
     path: &str,
@@ -127,7 +128,8 @@ fn batch_at(content: &Bytes, owner: u64, at: Position) -> Result<(BatchHeader, B
     Ok((header, payload))
 }
 
-/// Heads of batches of this segment that stand at or after `from`, whole or not behind their head.
+/// The valid batch headers of this segment at or after `from`, whether or not their payloads are
+/// intact.
 fn headers(content: &[u8], owner: u64, number: u64, from: u64) -> Vec<(u64, BatchHeader)> {
     (from.next_multiple_of(BATCH_ALIGN)..content.len() as u64)
         .step_by(BATCH_ALIGN as usize)
@@ -216,12 +218,12 @@ impl Recovery {
         }
     }
 
-    /// Makes durable what was read: a process that was killed may have left it to the operating
-    /// system only, and from now on it is acted on and vouched for.
+    /// Makes the recovered tail durable. A killed process may have left it in the page cache only,
+    /// and from now on the node relies on it.
     ///
-    /// It is written again first. If the last process ended since a sync failed, the system shows
-    /// what that sync was to keep and takes it for clean, so that another sync would not keep it
-    /// either. What a batch says was durable before it need not be written.
+    /// The tail is rewritten before the sync. If the last process stopped because a sync failed,
+    /// the kernel still returns the unsynced pages but treats them as clean, so a sync alone would
+    /// skip them. The part that a batch records as durable need not be rewritten.
     fn keep(&mut self, newest: &Tail) -> Result<(), WalError> {
         let path = Wal::segment_path(newest.number);
         for at in (newest.durable..newest.end).step_by(REWRITE_BYTES) {
@@ -236,8 +238,8 @@ impl Recovery {
         self.io("syncing", WAL_DIRECTORY, synced)
     }
 
-    /// Opens spares, removes half-made ones, and returns the newest unbroken row of segments;
-    /// segments before a gap were released and only their removal was lost.
+    /// Opens the spares, removes unfinished ones, and returns the newest consecutive segments.
+    /// Segments before a gap had been released, and a crash has undone their removal.
     fn take_inventory(&mut self) -> Result<Vec<u64>, WalError> {
         let place = self.disk.describe(WAL_DIRECTORY);
         let names = match self.disk.list(WAL_DIRECTORY) {
@@ -330,8 +332,8 @@ impl Recovery {
         Ok(header)
     }
 
-    /// Puts the newest segment aside if a crash caught it being opened: its opening is not whole,
-    /// and nothing in it says that anything of it was ever durable.
+    /// Retires the newest segment if a crash interrupted its creation: its opening is incomplete,
+    /// and no batch in it records that any part of it was durable.
     fn drop_unopened(&mut self, mut numbers: Vec<u64>) -> Result<Vec<u64>, WalError> {
         let newest = *numbers.last().expect("an inventory has a segment");
         let (file, content) = self.load(newest)?;
@@ -356,8 +358,8 @@ impl Recovery {
         Ok(numbers)
     }
 
-    /// Overwrites heads that were never acknowledged, so that they can't come back to life behind
-    /// what is written there next.
+    /// Overwrites the headers of unacknowledged batches, so that a later recovery cannot mistake
+    /// them for the successors of new batches.
     fn erase(
         &mut self,
         number: u64,
@@ -401,7 +403,7 @@ impl Recovery {
         Ok((segments, tail))
     }
 
-    /// Follows the batch at `at`; says where the next one begins.
+    /// Replays the batch at `at`.
     fn follow(&mut self, number: u64, at: Position, payload: Bytes) -> Result<(), WalError> {
         let fault = |seen: String| Fault {
             offset: at.offset,
@@ -439,7 +441,7 @@ impl Recovery {
         }
     }
 
-    /// Follows a segment whose end is known: every byte up to it must be right.
+    /// Replays a segment whose end is known. Every byte up to that end must be intact.
     fn replay_closed(&mut self, segment: &Loaded, end: Position) -> Result<Position, WalError> {
         let number = segment.number;
         let mut at = Position { segment: number, offset: SEGMENT_HEADER_BYTES };
@@ -452,7 +454,7 @@ impl Recovery {
         Ok(at)
     }
 
-    /// Follows the newest segment up to its torn tail, which is cut off.
+    /// Replays the newest segment up to its torn tail, and cuts that off.
     fn replay_newest(&mut self, segment: &Loaded) -> Result<Tail, WalError> {
         let number = segment.number;
         let owner = self.options.owner;
@@ -497,7 +499,7 @@ impl Recovery {
         Ok(tail(durable, at))
     }
 
-    /// Every entry that some shard should have was found.
+    /// Checks that no entry of any shard is missing.
     fn whole(&self) -> Result<(), WalError> {
         let Some((shard, index)) = self.shards.first_hole() else { return Ok(()) };
         Err(WalError::Corrupt {

@@ -1,18 +1,19 @@
-//! What the log knows of every shard: its state, and where each of its entries stands.
+//! The log's index: the state of every shard, and the location of each of its entries.
 
 use super::format::{Opening, Step};
 use super::{Record, format};
 use base::{Bytes, HardState, Index, LogStart, ReplicaId, ShardId, Term};
 use std::collections::BTreeMap;
 
-/// Where an entry stands.
+/// The location of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Location {
     pub segment: u64,
     pub offset: u32,
     pub bytes: u32,
     pub term: Term,
-    /// It was copied here; unless few entries are with it, it will not be copied again.
+    /// It was copied here from an older segment. It is copied again only if few entries of this
+    /// segment are live.
     pub carried: bool,
 }
 
@@ -22,14 +23,15 @@ pub(super) struct ShardLog {
     pub hard_state: HardState,
     pub start: LogStart,
     pub replica: Option<(ReplicaId, Bytes)>,
-    /// By index, from `start.index.next()` on. One that is missing here stood in a segment before
-    /// the first one that was replayed; it must be found or fall away before the log is whole.
+    /// By index, from `start.index.next()` on. During recovery, an entry is missing if it was in a
+    /// segment before the first replayed one. By the end of the replay, it must have been copied or
+    /// dropped.
     entries: BTreeMap<u64, Location>,
     /// The index of the last entry; that of the log's start if there is none.
     last: Index,
 }
 
-/// No log comes near this index; one that does is damaged. It leaves room to count on.
+/// A higher index means corruption. The limit keeps arithmetic on indexes from overflowing.
 const INDEX_MAX: u64 = u64::MAX >> 1;
 
 impl ShardLog {
@@ -42,7 +44,7 @@ impl ShardLog {
     }
 }
 
-/// What a segment still holds for somebody.
+/// The entries of a segment that are still needed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Live {
     pub entries: u64,
@@ -80,8 +82,8 @@ impl Shards {
         }
     }
 
-    /// Follows one step of a batch that stands at `base` of `segment`. An error is a sequence that
-    /// no run of ours writes.
+    /// Applies one step of the batch at offset `base` of `segment`. An error means a sequence of
+    /// steps that a correct node never writes.
     pub fn apply(&mut self, step: &Step, segment: u64, base: u64) -> Result<(), String> {
         let at = |at: u32, bytes: u32, term: Term, carried: bool| Location {
             segment,
@@ -245,7 +247,7 @@ impl Shards {
         })
     }
 
-    /// Entries that keep `segment`, in order of shard and index.
+    /// The live entries of `segment`, ordered by shard and index.
     pub fn in_segment(
         &self,
         segment: u64,
@@ -257,7 +259,7 @@ impl Shards {
     }
 }
 
-/// An error if no log has this index.
+/// Fails if an index is implausibly high.
 fn sane(index: Index) -> Result<(), String> {
     if index.0 <= INDEX_MAX { Ok(()) } else { Err(format!("no log reaches entry {index}")) }
 }

@@ -506,7 +506,7 @@ fn refusals_on_a_full_disk_write_nothing_and_new_room_is_found() {
 }
 
 /// What waits may want more than the spare that is left, and gets it once there is room, though one
-/// is all that a tight log keeps.
+/// is all that the log keeps while space is low.
 #[test]
 fn a_log_that_keeps_its_last_spare_finds_new_room_for_entries() {
     let disk = new_disk();

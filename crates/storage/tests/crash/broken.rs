@@ -1,4 +1,4 @@
-//! Known defects, played on purpose. Each must be found, or the checker sees nothing.
+//! Known defects, injected on purpose. The checker must find each of them.
 
 use crate::campaign::{Tally, histories};
 use crate::checker::{Checker, Kind};

@@ -1,4 +1,4 @@
-//! How much was looked at, and in what order.
+//! Which histories are checked and in what order, and the counts of what was checked.
 
 use base::Random;
 use std::fmt;

@@ -1,18 +1,18 @@
-//! Where in a table the damage is.
+//! Locates the damage in a table file.
 //!
-//! A table begins with its blocks, one behind the other, each with a head that has a checksum of its
-//! own and names the checksum of what follows. Behind them come one byte, the version, then a block
-//! about the table itself, then the list of all these parts. So walking from block to block finds
-//! the first that is not what it says; if all blocks are whole, it is the list that is damaged.
+//! A table file begins with its blocks. Each has a header with its own checksum and that of the
+//! block's data. After them come a version byte, a block of metadata, and a table of contents.
+//! Walking from block to block therefore finds the first damaged one. If all blocks are intact, the
+//! table of contents is damaged.
 
 use lsm_tree::coding::Decode;
 use lsm_tree::table::block::Header;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// What stands between the blocks of rows and the one about the table.
+/// The version byte between the blocks of rows and the block of metadata.
 const TABLE_VERSION: u8 = 3;
 
-/// The byte at which the first block begins that can't be read; the end of the last one if all can.
+/// The offset of the first unreadable block, or the end of the last block if all are readable.
 pub(super) fn first_bad(table: &[u8]) -> u64 {
     let end = walk(table, 0);
     let behind_version = match table.get(end) {
@@ -22,7 +22,7 @@ pub(super) fn first_bad(table: &[u8]) -> u64 {
     behind_version as u64
 }
 
-/// Goes from whole block to whole block.
+/// Skips intact blocks, and returns the offset after the last one.
 fn walk(table: &[u8], mut at: usize) -> usize {
     while let Some(bytes) = table.get(at..).and_then(whole_block) {
         at += bytes;
@@ -34,7 +34,7 @@ fn header(bytes: &[u8]) -> Option<Header> {
     Header::decode_from(&mut &*bytes).ok()
 }
 
-/// Bytes of the block that `bytes` begin with, if it is one and whole.
+/// The size of the block at the start of `bytes`, if it is intact.
 fn whole_block(bytes: &[u8]) -> Option<usize> {
     let header = header(bytes)?;
     let begin = Header::serialized_len();

@@ -1,4 +1,5 @@
-//! The file `current`, which names the manifest. Renaming it is what publishes a version.
+//! The file `current`, which names the manifest. A version is published by replacing this file with
+//! a rename.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::{TABLES, corrupt, sync_folder};
@@ -60,7 +61,8 @@ impl Current {
         }
     }
 
-    /// Makes sure that no crash can bring another manifest back, and deletes those.
+    /// Deletes all other manifests, after a sync which ensures that a crash cannot make one of them
+    /// current again.
     pub fn remove_others(&self) -> Result<(), TablesError> {
         let remove = || {
             // A process may have been killed between the rename and its sync.
@@ -90,7 +92,7 @@ impl Current {
             .and_then(|()| fs::File::open(&self.path))
             .and_then(|folder| folder.sync_all().map(|()| folder));
         let folder = prepared.map_err(|error| {
-            // On a full disk they would be in the way.
+            // On a full disk, these files would waste space that is needed.
             let _ = (fs::remove_file(self.manifest(number)), fs::remove_file(&next));
             PublishError::NotPublished(io_error(doing(), &error))
         })?;
@@ -99,7 +101,7 @@ impl Current {
             let error = format!("{error}, and the change may have taken effect; {CHECK_DISK}");
             PublishError::OutcomeUnknown(TablesError::Io { doing: doing(), error })
         })?;
-        // If it stays, the next start deletes it.
+        // If this fails, the next start deletes the file.
         let _ = fs::remove_file(self.manifest(self.number));
         (self.number, self.bytes) = (number, content.len() as u64);
         Ok(())

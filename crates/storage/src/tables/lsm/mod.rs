@@ -29,9 +29,9 @@ use table::TableFiles;
 
 /// The folder of the table files.
 const TABLES: &str = "tables";
-/// A manifest of release 0.3.0 with too many runs is left with so many.
+/// If release 0.3.0 has left too many runs, they are merged down to this number.
 const RUNS_AFTER_REPAIR: usize = 32;
-/// The start opens files on one more thread for so many of them, up to [`OPENING_THREADS_MAX`].
+/// At startup, one thread is used for every this many files, up to [`OPENING_THREADS_MAX`] threads.
 const FILES_PER_THREAD: usize = 1_024;
 const OPENING_THREADS_MAX: usize = 16;
 
@@ -63,8 +63,8 @@ impl LsmTables {
         }
     }
 
-    /// Removes tables without any row, which a crash while a directory was formatted may leave.
-    /// Others are an error.
+    /// Removes empty tables, which a crash during formatting can leave. It fails if they contain
+    /// rows.
     pub fn discard_empty(path: &Path) -> Result<(), TablesError> {
         let doing = || format!("removing the unfinished tables in {}", path.display());
         if !path.exists() {
@@ -148,7 +148,7 @@ impl Medium for Folder {
     }
 
     fn free_bytes(&self) -> u64 {
-        // If the system cannot tell, a write that does not fit will.
+        // If the free space is unknown, a failed write will reveal a full disk.
         let disk = rustix::fs::statvfs(&self.path);
         disk.map_or(u64::MAX / 4, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }

@@ -1,7 +1,7 @@
 //! The file that keeps the [reserve](crate::tables::space) of disk space.
 //!
-//! It is really written, not only announced, so that it holds blocks on any file system. Its bytes are
-//! random, so that a file system that compresses cannot make nothing of it.
+//! The file is written in full, so that it occupies blocks on any file system. Its bytes are
+//! random, so that a file system cannot compress it.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use crate::disk::is_full;
@@ -18,8 +18,8 @@ const NAME: &str = "reserve";
 /// See the [module](self).
 pub(super) struct Reserve {
     path: PathBuf,
-    /// Kept open, since a process without a free descriptor must be able to use it. There is none
-    /// where a full disk had no room even for its name.
+    /// Kept open, so that a process that has run out of file descriptors can still resize it. It is
+    /// `None` if the disk was too full to create the file.
     file: Option<File>,
     bytes: u64,
 }
@@ -56,7 +56,7 @@ impl Reserve {
                 }
                 None => file.set_len(to)?,
             }
-            // Some file systems take and give back the blocks only now.
+            // Some file systems allocate and free blocks only at a sync.
             file.sync_all()
         });
         self.bytes = match &resized {

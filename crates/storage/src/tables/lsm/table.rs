@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// A file is synced after so many bytes while it is written. Otherwise the disk would get tens of MiB
-/// at once, and every sync of the write-ahead log would wait behind them.
+/// A file is synced after every this many bytes while it is written. Otherwise the disk would get
+/// tens of MiB at once, and every sync of the write-ahead log would wait behind them.
 const SYNC_BYTES: u64 = 1 << 20;
 /// The library can share a cache between several trees. Ours has its own.
 const TREE: u64 = 0;
@@ -106,7 +106,8 @@ struct Writing<'a> {
     path: PathBuf,
     id: u64,
     writer: Writer,
-    /// The writer's file once more, since it does not lend its own.
+    /// A second descriptor of the writer's file, for syncs, since the writer does not expose its
+    /// own.
     file: fs::File,
     unsynced_bytes: u64,
 }
@@ -228,11 +229,11 @@ fn verify(path: &Path, expected: u128) -> Result<(), TablesError> {
     }
 }
 
-/// What a failed read means to us.
+/// Classifies a failed read as an I/O error or as corruption.
 fn explain(path: &Path, checksum: u128, error: Error) -> TablesError {
     use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
     match error {
-        // With these kinds, a damaged file has made us ask for the impossible.
+        // The three excluded kinds mean that damaged content has led to an invalid read.
         Error::Io(error) if !matches!(error.kind(), UnexpectedEof | InvalidInput | InvalidData) => {
             io_error(format!("reading {}", path.display()), &error)
         }

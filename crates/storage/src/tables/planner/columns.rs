@@ -1,7 +1,7 @@
 //! Finds the keys for which a merge into the base is worth the most.
 //!
-//! The files of the base cut the keys into *columns*. What an upper file has of a data id is taken to
-//! be spread over the columns that it covers, in proportion to their sizes.
+//! The files of the base divide the keys into *columns*. An upper file's bytes of a data id are
+//! assumed to be spread over the columns that they cover, in proportion to the columns' sizes.
 
 use super::job::Builder;
 use crate::tables::file::{File, id_of, start_of};
@@ -9,7 +9,7 @@ use crate::tables::version::SortedRun;
 use base::{Key, KeyRange};
 use std::ops::RangeInclusive;
 
-/// A job takes a neighbouring column along if that has this share of the best one's score.
+/// A job includes a neighbouring column if that has at least this share of the best column's score.
 const NEIGHBOUR_SHARE: f64 = 0.5;
 
 /// Where the columns begin, and how large they are.
@@ -17,7 +17,7 @@ pub(super) struct Ruler<'a> {
     base: &'a SortedRun,
     /// For each column: its first data id, and whether the column before has none of that id.
     ids: Vec<(u64, bool)>,
-    /// The bytes of the base before each column, and in the end those of all.
+    /// The bytes of the base before each column, followed by the total.
     offsets: Vec<u64>,
 }
 
@@ -76,7 +76,8 @@ impl<'a> Ruler<'a> {
         first..=last.max(first)
     }
 
-    /// From a column on, finds that of a key of a data id. Without a key, it finds the id's last.
+    /// Searches forwards from `column` for the column of a key with this data id. Without a key, it
+    /// finds the id's last column.
     fn advance(&self, mut column: usize, id: u64, key: Option<&[u8]>) -> usize {
         while let Some(&(next, begins_id)) = self.ids.get(column + 1)
             && (next < id
@@ -106,7 +107,7 @@ impl<'a> Columns<'a> {
     /// `score` takes the bytes that a merge frees, that come from the upper runs, and that it reads.
     pub fn of(builder: &'a Builder, score: impl Fn(u64, u64, u64) -> f64) -> Columns<'a> {
         let (ruler, dead) = (builder.ruler(), builder.situation.dead);
-        // How the upper bytes and the garbage for each byte of the base change at each column.
+        // For each column: the change in upper bytes and in garbage, both per byte of the base.
         let mut steps = vec![(0.0, 0.0); ruler.ids.len() + 1];
         for run in &builder.version.runs {
             let (is_upper, mut first) = (run.id != ruler.base.id, 0);

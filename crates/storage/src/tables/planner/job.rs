@@ -35,9 +35,10 @@ pub struct Job {
     /// The files that are in the target run afterwards, as they are, in ascending order.
     pub(in crate::tables) kept: Vec<Member>,
     dropped: Vec<Member>,
-    /// If it only reads a file of the target run, for the sake of its summary.
+    /// The file of the target run that it reads, if its only purpose is to compute that file's
+    /// summary.
     pub(in crate::tables) surveyed: Option<Arc<File>>,
-    /// The files whose rows its own may hide.
+    /// The files with rows that its rows may hide.
     pub(in crate::tables) around: Version,
     pub(in crate::tables) target_sizes: FileSizes,
     pub(in crate::tables) upper_sizes: FileSizes,
@@ -54,7 +55,8 @@ impl Job {
         *self.runs.start()
     }
 
-    /// The space that it takes before it releases any. Estimates of garbage can be too high.
+    /// The free space that it needs before it releases any. It allows for garbage being
+    /// overestimated.
     pub(in crate::tables) fn need(&self) -> u64 {
         self.cost - self.freed + self.freed / 8
     }
@@ -128,7 +130,7 @@ impl<'a> Builder<'a> {
         self.ruler.get_or_init(|| Ruler::new(self.version.runs.last().expect("there is a file")))
     }
 
-    /// The bytes that a job may read, of the `usual` ones.
+    /// The bytes that a job may read: `usual`, or fewer on the last free thread.
     pub fn budget(&self, usual: u64) -> u64 {
         if self.situation.is_last_thread { usual.min(self.sizes.short_job) } else { usual }
     }
@@ -151,7 +153,7 @@ impl<'a> Builder<'a> {
         })
     }
 
-    /// From the first to the last key that the newer runs of a window have.
+    /// The range from the first to the last key of a window's newer runs.
     pub fn extent_of_newer(&self, window: &RangeInclusive<usize>) -> KeyRange {
         let newer = &self.version.runs[*window.start()..*window.end()];
         let first = newer.iter().map(|run| &run.files[0].first).min();
@@ -164,7 +166,7 @@ impl<'a> Builder<'a> {
     pub fn pieces(&self, window: RangeInclusive<usize>) -> impl Iterator<Item = Job> {
         let mut rest = self.extent_of_newer(&window);
         std::iter::from_fn(move || {
-            // A piece begins with a key of the newer runs, unless one of their files reaches over.
+            // A piece begins at a key of the newer runs, unless one of their files spans its start.
             let newer = self.version.runs[*window.start()..*window.end()].iter();
             let first =
                 newer.filter_map(|run| Some(&run.overlapping(&rest).first()?.first)).min()?;
@@ -180,7 +182,8 @@ impl<'a> Builder<'a> {
     /// The job for as much of a range, from its start on, as the budget and the room allow.
     pub fn piece(&self, window: RangeInclusive<usize>, range: &KeyRange) -> Option<Job> {
         let is_into_base = window.end() + 1 == self.version.runs.len();
-        // The columns of the base were chosen without the ends that reach out of them.
+        // The size of the chosen columns did not include the parts of upper files that extend
+        // beyond them.
         let usual = if is_into_base { self.sizes.base_job * 3 / 2 } else { self.sizes.tier_job };
         let mut budget = self.budget(usual);
         loop {
@@ -208,7 +211,8 @@ impl<'a> Builder<'a> {
         let head =
             |at: usize, rest: &[&'a [Arc<File>]]| Some(Reverse((&rest[at].first()?.first, at)));
         let mut heads = BinaryHeap::from_iter((0..rests.len()).filter_map(|at| head(at, &rests)));
-        // The files come in the order of their first keys, up to the first end behind the budget.
+        // The files come in the order of their first keys, up to the first possible end that
+        // exceeds the budget.
         let (mut bytes, mut ends) = (0, Vec::new());
         while let Some(Reverse((first, at))) = heads.pop() {
             if *first > range.start && bytes > 0 {
@@ -259,7 +263,8 @@ impl<'a> Builder<'a> {
         (job.dropped, members) = members.into_iter().partition(|(_, file)| self.is_dead(file));
         members.sort_by(|one, other| one.1.first.cmp(&other.1.first));
         let (mut merged, mut reach) = (BTreeMap::<_, Vec<_>>::new(), None::<&Key>);
-        // A file of the target that only reaches over the range has to make way, and hinders no other.
+        // A target file that spans the range without having rows in it must be split. It does not
+        // force the other files to be rewritten.
         if members.len() > 1 && !members[0].1.may_have_some(&job.range) {
             let (run, file) = members.remove(0);
             job.cost += file.bytes;
@@ -310,7 +315,7 @@ impl<'a> Builder<'a> {
         !file.summary.is_guess && file.summary.parts.iter().all(|part| dead.contains(&part.id))
     }
 
-    /// A job that does nothing, and meets no other.
+    /// A job that does nothing, and conflicts with no other.
     fn empty(&self, runs: RangeInclusive<u64>) -> Job {
         Job {
             runs,
@@ -328,7 +333,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Gives a chosen job the files that it may look into.
+    /// Adds to a chosen job the files in which it may have to look up keys.
     pub fn complete(&self, job: Job) -> Job {
         let read = job.merged.iter().flat_map(|(_, files)| files).chain(&job.surveyed);
         let extents = Vec::from_iter(read.map(|file| file.extent()));

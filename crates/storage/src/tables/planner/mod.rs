@@ -2,8 +2,8 @@
 //!
 //! # The shape
 //!
-//! The oldest run is the *base*, and has most of the data. Above it lie runs that grow towards the
-//! bottom. This is the "lazy leveling" of Dostoevsky (Dayan and Idreos, 2018).
+//! The oldest run is the *base*, and has most of the data. The runs above it get smaller as they
+//! get newer. This is the "lazy leveling" of Dostoevsky (Dayan and Idreos, 2018).
 //!
 //! ```text
 //! flushes   ──────────────────────────────   up to four runs of 32 MiB
@@ -12,8 +12,9 @@
 //! base      ├──┤├──┤├──┤├──┤├─────┤├──┤├──┤  this column has just been merged
 //! ```
 //!
-//! Every merge is one kind of [`Job`]: it takes a range of keys from some neighbouring runs into the
-//! oldest of them. So a job can be as small as the free space demands, and jobs run side by side.
+//! Every merge is one kind of [`Job`]: it moves a range of keys from some neighbouring runs into
+//! the oldest of them. So a job can be as small as the free space demands, and jobs run side by
+//! side.
 //!
 //! # The rules
 //!
@@ -25,9 +26,9 @@
 //! 3. Five or more runs of similar size become one. This bounds the runs that a read visits, and
 //!    writes each row once for every fivefold growth.
 //! 4. A file of an earlier release is read once, to learn its summary.
-//! 5. The [column](columns) with the most garbage for its size goes into the base. How much garbage
-//!    is worth that depends on the [`Urgency`]. A column also goes there when the upper runs have half of
-//!    it, or a quarter while the tables are idle.
+//! 5. The [column](columns) with the most garbage for its size is merged into the base. The
+//!    [`Urgency`] decides how much garbage justifies that. A column is also merged when the upper
+//!    runs hold half of its bytes, or a quarter while the tables are idle.
 //! 6. On a full disk where no such job fits, tombstones go down one run at a time.
 //! 7. If there are too many runs all the same, the smallest neighbours are merged.
 
@@ -49,20 +50,20 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// So many runs of similar size become one.
+/// This many runs of similar size are merged into one.
 const TIER_RUNS: usize = 5;
-/// They are similar if together they are so many times as large as the largest: on the whole, and in
-/// the keys of one job.
+/// Runs are similar if their total size is this many times that of the largest. The first factor
+/// applies to whole runs, and the second to the keys of one job.
 const TIER_GROWTH: f64 = 3.5;
 const PIECE_GROWTH: f64 = 2.5;
-/// While writes go on, garbage may be this share of the live data.
+/// While writes go on, garbage may be one part in this many of the live data.
 const GARBAGE_SHARE: u64 = 6;
-/// So many places are tried for a job before a rule gives up.
+/// A rule tries this many candidates for a job before it gives up.
 const ATTEMPTS: usize = 8;
-/// Writers are slowed from the usual number of runs on, and stop with so many more.
+/// Writers are slowed once there are more runs than usual, and stopped at this many more.
 const EXCESS_RUNS: u64 = 16;
 
-/// How much writing the garbage is worth.
+/// How urgently garbage should be removed, which decides how much rewriting that may cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// Writes go on, and more garbage is about to come.
@@ -93,8 +94,8 @@ pub(super) struct Situation<'a> {
     pub urgency: Urgency,
     /// The space that the job may take before it releases any.
     pub room: u64,
-    /// Whether the job would take the last free thread. It must then be short, for the sake of the
-    /// runs that flushes add meanwhile.
+    /// Whether the job would take the last free thread. It must then be short, so that the runs
+    /// which flushes add meanwhile are merged soon.
     pub is_last_thread: bool,
     pub dead: &'a BTreeSet<u64>,
     pub running: Vec<&'a Job>,
@@ -121,7 +122,8 @@ impl<'a> Situation<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FileSizes {
     pub usual: u64,
-    /// From this size on, a file ends with its data id. One of half the size is worth rewriting.
+    /// A file of at least this size ends at the next data id. A file below half of this size is
+    /// worth rewriting.
     pub at_data_id: u64,
 }
 
@@ -132,7 +134,7 @@ pub(super) struct Sizes {
     base_files: FileSizes,
     /// A job rewrites the ends of the upper files that reach out of its range, so these are smaller.
     pub upper_files: FileSizes,
-    /// The most that a job reads, if it goes into the base and if it does not.
+    /// The most that a job reads: the first for a merge into the base, the second for other merges.
     base_job: u64,
     tier_job: u64,
     /// The most that the job on the last free thread reads.
@@ -141,17 +143,18 @@ pub(super) struct Sizes {
     long_merge: u64,
     /// Room for merging one file of the base.
     pub smallest_merge: u64,
-    /// So much costs next to nothing to rewrite.
+    /// Rewriting this many bytes costs next to nothing.
     negligible: u64,
-    /// So much garbage is no reason for a merge while writes go on.
+    /// Up to this much garbage causes no merge while writes go on.
     slack: u64,
 }
 
 impl Sizes {
-    /// For tables of so many bytes. The comments give the figures for files of at most 64 MiB.
+    /// The sizes for tables of `tables_bytes`. The comments give the figures for files of at most
+    /// 64 MiB.
     pub fn of(file_bytes_max: u64, tables_bytes: u64) -> Sizes {
         let smallest = (file_bytes_max / 32).max(1);
-        // From 2 MiB up to 256 MiB of tables, to 64 MiB from 8 GiB on.
+        // Files have 2 MiB for tables of up to 256 MiB, and 64 MiB for tables of 8 GiB or more.
         let base = (tables_bytes / 128).clamp(smallest, file_bytes_max);
         let upper = (base / 4).max(smallest);
         let at_data_id = (base / 8).max(smallest / 2);
@@ -171,7 +174,8 @@ impl Sizes {
     }
 }
 
-/// The next job, if one is worth its cost, fits the room and leaves the running ones alone.
+/// The next job, if one is worth its cost, fits into the free space and conflicts with no running
+/// job.
 pub(super) fn plan(version: &Version, situation: &Situation) -> Option<Job> {
     let builder = Builder::new(version, situation);
     builder
@@ -185,7 +189,7 @@ pub(super) fn plan(version: &Version, situation: &Situation) -> Option<Job> {
         .map(|job| builder.complete(job))
 }
 
-/// The one job that leaves at most so many runs and reads the least, whatever room it needs.
+/// The cheapest single job that leaves at most `runs_left` runs, regardless of the free space.
 pub(super) fn fold(version: &Version, situation: &Situation, runs_left: usize) -> Job {
     let window = smallest_window(version, version.runs.len() + 1 - runs_left);
     let builder = Builder::new(version, situation);
@@ -219,7 +223,7 @@ fn usual_runs(tables_bytes: u64, file_bytes_max: u64) -> usize {
     (TIER_RUNS - 1) * tiers + 2 * TIER_RUNS
 }
 
-/// Rule 2. Only the newest runs are looked at, since a flush is followed by a look at once.
+/// Rule 2. Only the newest runs are checked, since the planner runs after every flush.
 fn move_to_base(builder: &Builder) -> Option<Job> {
     let runs = &builder.version.runs;
     let base = runs.len().checked_sub(1)?;
@@ -235,7 +239,7 @@ fn move_to_base(builder: &Builder) -> Option<Job> {
         stretches.find_map(|files| {
             let (first, last) = files.first().zip(files.last())?;
             let range = KeyRange { start: first.first.clone(), end: last.extent().end };
-            // A file of the base that reaches over the range is cut in two.
+            // A file of the base that spans the range is split in two.
             let job = builder.piece(at..=base, &range)?;
             (job.moved_down >= builder.sizes.base_files.at_data_id && job.cost < job.moved_down)
                 .then_some(job)
@@ -297,7 +301,7 @@ fn merge_into_base(builder: &Builder) -> Option<Job> {
     let score = |freed: u64, moved_down: u64, cost: u64| {
         let for_garbage = if freed > 0 { freed * cost_per_byte + allowance } else { 0 };
         let for_order = match situation.urgency {
-            // Trifles are left to the tiers.
+            // Negligible amounts are left to rule 3.
             _ if moved_down <= sizes.negligible => 0,
             Urgency::Busy => 2 * moved_down,
             Urgency::Idle | Urgency::Purge => 4 * moved_down,
@@ -308,7 +312,8 @@ fn merge_into_base(builder: &Builder) -> Option<Job> {
     let mut columns = Columns::of(builder, score);
     (0..ATTEMPTS).map_while(|_| columns.take_best()).find_map(|mut range| {
         loop {
-            // The newest runs may cost more in rewritten ends than they have to give.
+            // Including the newest runs may cost more, in rewritten ends of their files, than it
+            // gains.
             let jobs = (0..=base).filter_map(|newest| builder.piece(newest..=base, &range));
             let jobs = Vec::from_iter(jobs);
             let end = jobs.iter().filter_map(|job| job.range.end.clone()).min();
@@ -339,7 +344,7 @@ fn move_tombstones_down(builder: &Builder) -> Option<Job> {
     files.into_iter().take(ATTEMPTS).find_map(|(at, file)| {
         let range = file.extent();
         let next = (at + 1..runs.len()).find(|next| !runs[*next].overlapping(&range).is_empty())?;
-        // What goes into the base is rule 5's to judge.
+        // Merges into the base are left to rule 5.
         builder.piece(at..=next, &range).filter(|_| next + 1 < runs.len())
     })
 }

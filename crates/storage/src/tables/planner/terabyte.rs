@@ -139,7 +139,7 @@ struct Figures {
 }
 
 /// Overwrites `share` times the live bytes. What is written is counted in the second half, when the
-/// merges into the base have found their rhythm.
+/// merges into the base have reached a steady state.
 fn overwrite(live_bytes: u64, share: f64) -> Figures {
     let mut model = Model { version: Version::default(), files: 0, written: 0 };
     let sizes = Sizes::of(FILE_BYTES_MAX, live_bytes);
