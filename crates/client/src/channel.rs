@@ -1,4 +1,4 @@
-//! Hearing what is published, on a connection of its own.
+//! Subscribes to a channel, on a dedicated connection.
 
 use crate::connection::{Connection, Lost, Unusable};
 use crate::{Level, Options, Value};
@@ -6,8 +6,9 @@ use resp_client::Command;
 use resp_client::error::{Attempt, Error, ErrorCode};
 use std::time::{Duration, Instant};
 
-/// A subscription to one channel. What is published while there is no connection is not heard: who
-/// waits for something looks whether it happened once this is open, and again after an error.
+/// A subscription to one channel. Messages that are published while it is not connected are lost.
+/// So if you wait for an event, check whether it has already happened after opening the channel,
+/// and again after an error.
 #[derive(Debug)]
 pub struct Channel {
     connection: Connection,
@@ -15,7 +16,8 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// Subscribes at the first endpoint that takes it. Everything published from now on is heard.
+    /// Subscribes at the first endpoint that accepts. Every message that is published from now on
+    /// is received.
     pub fn open(options: &Options, name: &str) -> Result<Channel, Error> {
         let mut tried = Vec::new();
         for endpoint in &options.endpoints {
@@ -32,7 +34,7 @@ impl Channel {
         Err(Error::NotDone { tried, timeout: false })
     }
 
-    /// The next message, or `None` if there was none for so long.
+    /// The next message, or `None` if none arrives within `limit`.
     pub fn next(&mut self, limit: Duration) -> Result<Option<Value>, Error> {
         match self.connection.receive(Instant::now() + limit) {
             // The kind, the channel, the message.

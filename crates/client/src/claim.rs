@@ -1,5 +1,5 @@
-//! What one owner asks about one lock, each time by itself: [`Lock`](crate::Lock) is made of it, and of a
-//! thread that renews.
+//! The single requests of one owner for one lock. [`Lock`](crate::Lock) adds a thread that renews
+//! the lease.
 
 use crate::{Client, Command, Options};
 use resp_client::error::Error;
@@ -16,24 +16,25 @@ pub struct Claim {
     owner: String,
     lease: Duration,
     shared: bool,
-    /// Acquisitions so far: sent again under its number, one is the same grant.
+    /// The number of the last acquisition. A retry with the same number returns the same grant.
     count: u64,
 }
 
-/// The lock is had.
+/// A successful acquisition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Later grants have higher ones, for ever.
+    /// The fencing token. Every later grant has a higher one.
     pub fence: u64,
-    /// Until then nobody else has it.
+    /// No other owner can have the lock before this time.
     pub until: Instant,
 }
 
-/// Nobody waits for longer, also with `Duration::MAX`: clocks have an end.
+/// The longest wait for a lock. Longer ones, such as `Duration::MAX`, are capped so that the
+/// deadline cannot overflow.
 pub const WAIT_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 impl Claim {
-    /// A new owner, whose name nobody else has. Nothing is asked yet.
+    /// Creates an owner with a unique name. It sends no request yet.
     ///
     /// # Panics
     ///
@@ -51,21 +52,22 @@ impl Claim {
         }
     }
 
-    /// It would have the lock together with others that share it.
+    /// Requests the lock in shared mode, in which several owners can hold it.
     #[must_use]
     pub fn shared(mut self) -> Claim {
         self.shared = true;
         self
     }
 
-    /// The same owner on a connection of its own, where no call takes longer than this.
+    /// The same owner on a new connection, whose calls have this timeout.
     pub(crate) fn on_new_connection(&self, timeout: Duration) -> Claim {
         let options = Options { timeout, ..self.options.clone() };
         let (name, owner) = (self.name.clone(), self.owner.clone());
         Claim { client: Client::new(options.clone()), options, name, owner, ..*self }
     }
 
-    /// Stands in line for so long; `None` if it was not its turn in time.
+    /// Waits in the lock's queue for up to `wait`. Returns `None` if the lock was not granted in
+    /// time.
     pub fn acquire(&mut self, wait: Duration) -> Result<Option<Grant>, Error> {
         let wait = wait.min(WAIT_MAX);
         self.count += 1;
@@ -88,15 +90,16 @@ impl Claim {
             });
         };
         let fence = fence as u64;
-        // The lease began when it was granted, and nobody here knows when that was: not before it was
-        // asked for. After a long wait that says little, and a renewal says more.
+        // The lease began at some unknown time after the request was sent, so it is counted from
+        // the request. After a long wait that would leave little of it, so it is renewed.
         if asked.elapsed() < self.lease / 4 {
             return Ok(Some(Grant { fence, until: self.end(asked) }));
         }
         Ok(self.renew()?.map(|until| Grant { fence, until }))
     }
 
-    /// Asks for a lease from now on: until when it lasts at least, or `None` if the lock is lost.
+    /// Renews the lease. Returns the earliest time at which it can expire, or `None` if the lock is
+    /// lost.
     pub fn renew(&mut self) -> Result<Option<Instant>, Error> {
         let asked = Instant::now();
         let lease = self.lease.as_millis().to_string();
@@ -105,14 +108,15 @@ impl Claim {
         Ok(answer.integer().map(|_| self.end(asked)))
     }
 
-    /// Gives the lock back, however often it was acquired. `false`: it had been lost before.
+    /// Releases the lock, however often it was acquired. Returns `false` if it had already been
+    /// lost.
     pub fn release(&mut self) -> Result<bool, Error> {
         let words = ["LOCK.RELEASE", &self.name, &self.owner, "ALL"].map(str::to_owned);
         let answer = self.client.call(&Command::repeatable(words))?;
         Ok(answer.integer().is_some())
     }
 
-    /// The cluster's clock and ours may run apart a little.
+    /// When a lease that was requested at `asked` expires, less 1 % for clock drift.
     fn end(&self, asked: Instant) -> Instant {
         asked + self.lease - self.lease / 100
     }

@@ -1,4 +1,4 @@
-//! The client: endpoints, sessions, and the loop that turns attempts into one honest outcome.
+//! The blocking client: failover between endpoints, sessions, and retries.
 
 mod token;
 mod transaction;
@@ -56,11 +56,11 @@ impl Client {
         &self.options.endpoints[self.at]
     }
 
-    /// Opens a session, so that writes are carried out once however often they are sent. It ends
-    /// when it was not used for `ttl`.
+    /// Opens a session, in which each write is executed once, however often it is retried. The
+    /// session expires after it has been idle for `ttl`.
     pub fn open_session(&mut self, ttl: Duration) -> Result<(), Error> {
         let ttl_ms = ttl.as_millis().to_string();
-        // Repeating this at worst leaves a session behind that nobody uses and that soon ends.
+        // At worst, a retry leaves an unused session behind, which soon expires.
         let open = Command::repeatable(["UNDERPIN.SESSION".into(), "OPEN".into(), ttl_ms]);
         self.session = None;
         let id = match self.call(&open)? {
@@ -74,12 +74,12 @@ impl Client {
         Ok(())
     }
 
-    /// Carries out `command` and returns its answer.
+    /// Executes `command` and returns its reply.
     pub fn call(&mut self, command: &Command) -> Result<Value, Error> {
         self.call_within(self.options.timeout, command)
     }
 
-    /// The same with a timeout of its own, for a command that may wait at the server.
+    /// Like [`Client::call`] with its own timeout, for a command that may block on the server.
     pub fn call_within(&mut self, timeout: Duration, command: &Command) -> Result<Value, Error> {
         let before = self.number(command);
         let deadline = Instant::now() + timeout;
@@ -87,8 +87,8 @@ impl Client {
         self.retry(command, &before, deadline, first)
     }
 
-    /// Carries out commands that do not depend on each other's order, all on their way at once.
-    /// One that failed in a way that allows it is sent again by itself, after the others.
+    /// Sends several commands in one pipeline. They must not depend on each other's order, because
+    /// a command that can be retried is sent again on its own, after the others.
     pub fn pipeline(&mut self, commands: &[Command]) -> Vec<Result<Value, Error>> {
         let before: Vec<_> = commands.iter().map(|command| self.number(command)).collect();
         let deadline = Instant::now() + self.options.timeout;
@@ -100,7 +100,8 @@ impl Client {
         results
     }
 
-    /// The words that make `command` a numbered one of the session: none without one, or for a read.
+    /// The prefix that gives a write its number in the session. It is empty for a read, or without
+    /// a session.
     fn number(&mut self, command: &Command) -> Vec<Bytes> {
         match &mut self.session {
             Some(session) if command.is_write() => {
@@ -115,7 +116,7 @@ impl Client {
         }
     }
 
-    /// Goes on after the first attempt until there is an outcome or the time is over.
+    /// Retries after the first attempt, until there is an outcome or the deadline has passed.
     fn retry(
         &mut self,
         command: &Command,
@@ -124,7 +125,7 @@ impl Client {
         first: Result<Value, Failure>,
     ) -> Result<Value, Error> {
         let may_repeat = command.may_repeat() || !before.is_empty();
-        // Where and why an attempt's outcome became unknown: that it was is never forgotten.
+        // The endpoint and the reason, if any attempt has had an unknown outcome.
         let mut open: Option<(String, String)> = None;
         let mut unreachable = 0;
         let mut backoff = BACKOFF;
@@ -135,7 +136,7 @@ impl Client {
                 Err(Failure::Final(error)) => return Err(self.final_error(open, error)),
                 Err(Failure::Unreachable) => unreachable += 1,
                 Err(Failure::NotDone) => unreachable = 0,
-                // Whether a read was carried out makes no difference: nothing was done by it.
+                // A read changes nothing, so it does not matter whether it was executed.
                 Err(Failure::Open { sent_to, reason }) if !command.is_write() => {
                     unreachable = 0;
                     let mut endpoints = self.options.endpoints.iter();
@@ -155,7 +156,7 @@ impl Client {
                 let error = Error::NotDone { tried: self.tried(), timeout: timeout && !gone };
                 return Err(self.final_error(open, error));
             }
-            // The first walk past the other endpoints is not slowed down.
+            // The first round of the other endpoints has no pauses.
             if unreachable == 0 || unreachable >= self.failures.len() {
                 sleep(backoff.advance());
             }
@@ -167,7 +168,7 @@ impl Client {
     fn final_error(&self, open: Option<(String, String)>, error: Error) -> Error {
         match (open, error) {
             (None, error) => error,
-            // The session's memory of this number gave a definite answer.
+            // The session knows this write's number, so the refusal is definite.
             (Some(_), error @ Error::Refused { .. }) if !is_session_gone(&error) => error,
             (Some((sent_to, reason)), _) => Error::Unknown { sent_to, reason, tried: self.tried() },
         }
@@ -183,7 +184,8 @@ impl Client {
         let mut bytes = Vec::new();
         command.encode(before, &mut bytes);
         let may_repeat = command.may_repeat() || !before.is_empty();
-        // Without a greeting, the first sign of a frozen node would be an unknown outcome.
+        // A new connection may need no handshake, so a frozen node would first show as an unknown
+        // outcome.
         let is_in_doubt =
             !may_repeat && self.connection.is_none() || silent::is_known(self.endpoint());
         if is_in_doubt && self.options.is_silent(self.endpoint()) {
@@ -213,7 +215,8 @@ impl Client {
             Ok(connection) => connection.send(&bytes, deadline),
             Err(_) => return commands.iter().map(|_| Err(Failure::NotDone)).collect(),
         };
-        // Of a batch that left in part, some commands may have left whole.
+        // If only part of the batch was sent, some of its commands may still have been sent
+        // completely.
         let mut lost = sent.err().map(|lost| self.fail_over(lost.into_reason()));
         let mut results = Vec::with_capacity(commands.len());
         let may_repeat = commands.iter().all(Command::may_repeat);
@@ -280,14 +283,15 @@ impl Client {
             Failure::NotDone if ErrorCode::of(text) == ErrorCode::TryAgain => {
                 self.failures[self.at] = Some(text.to_owned())
             }
-            // A node that sees no quorum may be cut off while another is not.
+            // A node that sees no quorum may be partitioned while another is not.
             Failure::NotDone => drop(self.fail_over(text.to_owned())),
             _ => {}
         }
         failure
     }
 
-    /// Drops the connection, remembers why, and turns to the next endpoint. Returns where it was.
+    /// Drops the connection, records the reason, and moves to the next endpoint. Returns the failed
+    /// endpoint and the reason.
     fn fail_over(&mut self, reason: String) -> (String, String) {
         let endpoint = self.endpoint().to_owned();
         self.failures[self.at] = Some(reason.clone());
@@ -302,7 +306,7 @@ impl Client {
     }
 }
 
-/// Whether a refusal only says that the session can no longer tell.
+/// Whether a refusal means that the session is gone, and so says nothing about earlier attempts.
 fn is_session_gone(error: &Error) -> bool {
     error.code() == Some(ErrorCode::NoSession)
 }

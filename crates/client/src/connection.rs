@@ -11,25 +11,25 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 use wire::resp::{Replies, Value};
 
-/// A connection whose stream of replies is in step with its requests. After any failure it isn't
-/// any more, and its owner drops it.
+/// A connection whose replies match its requests in order. That no longer holds after a failure, so
+/// its owner then drops it.
 #[derive(Debug)]
 pub(crate) struct Connection {
     stream: Stream,
     /// Bytes received and not yet read as replies.
     received: Replies,
-    /// Its endpoint and the client's options, if there are other endpoints to turn to.
+    /// Its endpoint and the client's options, if there are other endpoints to fail over to.
     failover: Option<Box<(String, Options)>>,
 }
 
 /// How far a lost request got.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
-    /// Not all of it left: the server can't have carried it out.
+    /// It was not sent completely, so the server cannot have executed it.
     BeforeSent(String),
-    /// All of it left, and no whole reply came.
+    /// It was sent completely, but no complete reply came.
     AfterSent(String),
-    /// All of it left, and the deadline passed before a whole reply came.
+    /// It was sent completely, but the deadline passed before a complete reply came.
     TimedOut,
 }
 
@@ -46,14 +46,14 @@ impl Lost {
 /// Why an endpoint can't be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Unusable {
-    /// No connection, or none that got through the greeting.
+    /// The connection or its handshake failed.
     Unreachable(String),
-    /// It wants another password, or any.
+    /// The login is missing or wrong, or lacks a permission.
     Denied(String),
 }
 
 impl Connection {
-    /// Connects, authenticates, selects the bucket and says what reads must see.
+    /// Connects, authenticates, selects the bucket and sets the consistency level.
     pub fn open(
         endpoint: &str,
         options: &Options,
@@ -68,7 +68,7 @@ impl Connection {
         let mut connection = Connection { stream, received: Replies::default(), failover };
         if let Some(login) = &options.login() {
             match connection.ask(login, deadline)? {
-                // Whoever knows a password may also ask a cluster that has none.
+                // A client with a password may also use a cluster that requires none.
                 Value::Error(text)
                     if ErrorReason::of(&text) == Some(ErrorReason::NoPasswordConfigured) => {}
                 reply => check_greeting(reply)?,
@@ -89,7 +89,8 @@ impl Connection {
             connection.greet(&select, deadline)?;
         }
         if level.remembers() {
-            // What an earlier connection had seen nobody knows any more. A strong read sees at least that.
+            // What the previous connection had seen is lost, but a strong read sees at least as
+            // much.
             connection.greet(&Command::read(["EXISTS", ""]), deadline)?;
         }
         if let Some(words) = level.words() {
@@ -133,13 +134,13 @@ impl Connection {
 
     /// Sends `bytes`, which are whole requests.
     pub fn send(&mut self, bytes: &[u8], deadline: Instant) -> Result<(), Lost> {
-        // A node that stops in good order closes what it has answered. Whoever sends to it all the same
-        // would not know whether that was done.
+        // A node that stops gracefully closes its connections after answering. A request on such a
+        // connection would have an unknown outcome.
         if self.is_closed().map_err(before_sent)? {
             return Err(Lost::BeforeSent(CLOSED.into()));
         }
-        // A request is carried out only once its last byte has arrived, so a write that stopped
-        // early says for certain that its last request was not.
+        // The server executes a request only after its last byte has arrived. So if the write stops
+        // early, its last request was certainly not executed.
         let mut rest = bytes;
         while !rest.is_empty() {
             let left = left(deadline).ok_or_else(|| Lost::BeforeSent(TIMEOUT.into()))?;
@@ -154,7 +155,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Whether the server has closed it, and everything that it said was read.
+    /// Whether the server has closed the connection, and all its data has been read.
     fn is_closed(&self) -> std::io::Result<bool> {
         let socket = self.stream.socket();
         socket.set_nonblocking(true)?;
@@ -163,7 +164,8 @@ impl Connection {
         Ok(closed)
     }
 
-    /// The next reply to a request that can be sent elsewhere if this node is [`silent`].
+    /// Like [`Connection::receive`], but gives up early if the node is [`silent`]. It is for
+    /// requests that can be retried elsewhere.
     pub fn receive_unless_silent(&mut self, deadline: Instant) -> Result<Value, Lost> {
         while let Some(patience) = self.failover.as_ref().map(|it| it.1.connect_timeout) {
             match self.receive(deadline.min(Instant::now() + patience)) {
@@ -213,7 +215,7 @@ fn check_greeting(reply: Value) -> Result<(), Unusable> {
     }
 }
 
-/// A socket to the endpoint, with TLS if it is to have that.
+/// Connects to the endpoint, with TLS if its scheme asks for that.
 fn reach(endpoint: &str, options: &Options, deadline: Instant) -> Result<Stream, String> {
     let Some(address) = endpoint.strip_prefix(SCHEME) else {
         return connect(endpoint, deadline).map(Stream::Plain);

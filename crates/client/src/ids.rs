@@ -1,13 +1,13 @@
-//! Unique ids, made where they are used.
+//! Generates unique ids in the client.
 //!
-//! The cluster gives an [`Ids`] a worker's number with some seconds of time, or a range of numbers,
-//! that nobody else has. Ids are made of that without asking anybody, and more of it is asked for in
-//! the background before it runs out. Of a namespace whose numbers are to come in one order for the
-//! whole cluster each number is asked for.
+//! The cluster gives each [`Ids`] an exclusive supply: either a worker number for some seconds, or
+//! a range of numbers. Ids are generated from that supply without a request, and a background
+//! thread refills it before it runs out. In a namespace whose numbers are strictly ordered across
+//! the cluster, each call is a request.
 //!
-//! What a program had and did not use is lost with it, and leaves a gap. A process that is copied while
-//! it runs (a fork, a virtual machine that is resumed twice) makes the same ids as its copy until the
-//! next supply comes: let each open its own.
+//! The supply that a program has not used when it exits leaves a gap. A process that is cloned
+//! while it runs (by a fork, or in a virtual machine that is resumed twice) generates the same ids
+//! as its clone until the next refill. Create a new [`Ids`] in each clone.
 
 use crate::{Client, Command, Options};
 use base::{Bytes, Mono};
@@ -19,29 +19,28 @@ use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 use wire::resp::Value;
 
-/// The namespace that is there without being made.
+/// The namespace that need not be created.
 const DEFAULT: &str = "default";
-/// Numbers that are asked for at once, at most: a second of what one thread can use.
+/// The most numbers that one request asks for, which is about what one thread can use in a second.
 const RANGE_MAX: u64 = 1 << 28;
 
-/// Makes ids of one namespace. Cheap to use and not to be shared: let each thread have its own, or put
-/// it behind a lock.
+/// Generates the ids of one namespace. Give each thread its own, or put it behind a mutex.
 #[derive(Debug)]
 pub struct Ids {
     /// Numbers that were taken from the stock: most calls need nothing else.
     numbers: Range<u64>,
     stock: Option<Stock>,
-    /// Each number is to be asked for.
+    /// The namespace is strictly ordered, so each call needs a request.
     strict: bool,
     namespace: Bytes,
     options: Options,
     started: Instant,
     helper: Option<Helper>,
-    /// For what is asked in the foreground.
+    /// The client for those requests.
     client: Option<Client>,
 }
 
-/// A thread that asks for more while ids are made. It ends with its [`Ids`].
+/// The thread that refills the supply in the background. It ends with its [`Ids`].
 #[derive(Debug)]
 struct Helper {
     refills: Sender<Refill>,
@@ -50,18 +49,19 @@ struct Helper {
     asked: bool,
 }
 
-/// What came of a refill.
+/// The result of a refill.
 #[derive(Debug)]
 enum Answer {
     Supply(Supply),
-    /// There is nothing to be kept.
+    /// The namespace is strictly ordered, and gives out no supply.
     Strict,
-    /// The worker is another's by now.
+    /// The lease on the worker number is lost.
     LeaseLost,
 }
 
 impl Ids {
-    /// Ids of `namespace`; `default` is there without being made. It connects with its first call.
+    /// Creates a generator for `namespace`, which must exist unless it is `default`. It connects on
+    /// its first call.
     pub fn new(options: Options, namespace: &str) -> Ids {
         Ids {
             numbers: 0..0,
@@ -75,8 +75,8 @@ impl Ids {
         }
     }
 
-    /// The next id. It is larger than all before it, unless the numbers of a restored cluster were moved
-    /// on by hand.
+    /// The next id. It is larger than all before it, unless the numbers of a restored cluster were
+    /// advanced by hand.
     #[inline]
     pub fn next_id(&mut self) -> Result<u64, Error> {
         match self.numbers.next() {
@@ -85,7 +85,7 @@ impl Ids {
         }
     }
 
-    /// So many ids, in order.
+    /// The next `count` ids, in order.
     pub fn batch(&mut self, count: usize) -> Result<Vec<u64>, Error> {
         let mut ids: Vec<u64> = self.numbers.by_ref().take(count).collect();
         while ids.len() < count {
@@ -131,7 +131,7 @@ impl Ids {
     fn take(&mut self, now: Mono, count: u64) -> Result<Run, Short> {
         match self.stock.as_mut().ok_or(Short::Stock)? {
             stock @ Stock::Worker(_) => stock.take(now, count),
-            // All that there is: what is not wanted now is at hand later.
+            // Take the whole range, and keep the rest for later calls.
             stock @ Stock::Ranges(_) => {
                 let Run { first, count: all, .. } = stock.take(now, u64::MAX)?;
                 let count = count.min(all);
@@ -141,7 +141,7 @@ impl Ids {
         }
     }
 
-    /// Has more asked for, if the stock runs low and nobody asks yet.
+    /// Requests a refill if the stock is low and no request is pending.
     fn request_refill(&mut self, now: Mono) {
         let refill = self.stock.as_ref().map_or(Some(Refill::FIRST), |stock| stock.refill(now));
         let Some(refill) = refill else { return };
@@ -152,7 +152,7 @@ impl Ids {
         }
     }
 
-    /// Takes in what came of a refill, and waits for it if there is a deadline.
+    /// Handles the result of a pending refill. With a deadline, it waits for the result.
     fn receive_refill(&mut self, deadline: Option<Instant>) -> Result<(), Error> {
         let Some(helper) = self.helper.as_mut().filter(|helper| helper.asked) else {
             return Ok(());
@@ -184,14 +184,14 @@ impl Ids {
             }
             Ok(Answer::Strict) => self.strict = true,
             Ok(Answer::LeaseLost) => self.stock = None,
-            // While there is a stock nobody needs to know; it is asked for again.
+            // A failed background refill is not reported, since it is requested again.
             Err(_) if deadline.is_none() => {}
             Err(error) => return Err(error),
         }
         Ok(())
     }
 
-    /// Asks for numbers whose order counts for the whole cluster.
+    /// Requests numbers of a strictly ordered namespace.
     fn ask_for_each(&mut self, count: u64) -> Result<Run, Error> {
         let options = &self.options;
         let client = self.client.get_or_insert_with(|| Client::new(options.clone()));
@@ -221,8 +221,7 @@ impl Helper {
     }
 }
 
-/// Asks the cluster for what a stock needs. What is lost on the way leaves a gap, so asking again does no
-/// harm.
+/// Requests a refill. Retrying is safe, since a lost reply only leaves a gap.
 fn ask(client: &mut Client, namespace: &Bytes, refill: Refill) -> Result<Answer, Error> {
     let mut words = vec!["ID.SUPPLY".into(), namespace.clone(), refill.count.to_string().into()];
     if let Some((worker, fence)) = refill.held {
@@ -232,7 +231,7 @@ fn ask(client: &mut Client, namespace: &Bytes, refill: Refill) -> Result<Answer,
         Ok(Value::Simple(word)) if word == "STRICT" => Ok(Answer::Strict),
         Ok(value) => Ok(Answer::Supply(supply(&value)?)),
         Err(error) if error.code() == Some(ErrorCode::NoLease) => Ok(Answer::LeaseLost),
-        // It is there from the first id on that any node made of it.
+        // The default namespace is created when any node generates its first id.
         Err(error) if error.code() == Some(ErrorCode::NoNamespace) && namespace == DEFAULT => {
             client.call(&Command::repeatable(["ID.NEXT"])).map_err(as_not_done)?;
             ask(client, namespace, refill)
@@ -241,7 +240,8 @@ fn ask(client: &mut Client, namespace: &Bytes, refill: Refill) -> Result<Answer,
     }
 }
 
-/// What may have been given out and was not heard of is nobody's: no id was made.
+/// Turns an unknown outcome into "not done". A supply whose reply was lost is never used, so no id
+/// was generated.
 fn as_not_done(error: Error) -> Error {
     match error {
         Error::Unknown { sent_to, reason, mut tried } => {
@@ -280,7 +280,7 @@ fn unexpected_reply(seen: &str) -> Error {
     Error::Refused { code: "ERR".into(), message }
 }
 
-/// The next id lies too far ahead of the time.
+/// The error for an id that would be too far ahead of the cluster's clock.
 fn not_yet(ms: u64) -> Error {
     let reason = format!("the next id lies {ms} ms ahead of the cluster's time");
     let tried = vec![Attempt { endpoint: "the generator".into(), reason }];

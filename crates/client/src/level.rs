@@ -1,22 +1,23 @@
-//! What reads must see.
+//! The consistency levels of reads.
 
 use std::time::Duration;
 
-/// What a client's reads must see. Writes are always strong. The weaker levels are answered by whatever
-/// node the client is connected to, if its copy is good enough, and by the leader if not.
+/// What a client's reads must see. Writes are always strong. At the weaker levels, the connected
+/// node answers if its replica is recent enough, and otherwise the leader does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Level {
-    /// Everything that any client was told is done before the read began.
+    /// Every write that was acknowledged to any client before the read began.
     #[default]
     Strong,
-    /// The same, but for what came in the last moment: so long at most.
+    /// Like `Strong`, except for writes that are more recent than this duration.
     Within(Duration),
-    /// What this client has read and written before, also over other connections, and what
-    /// [`crate::Client::follow`] was given. This is sequential and causal consistency, too.
+    /// Everything that this client has read or written before, also on earlier connections, and
+    /// everything that a token for [`crate::Client::follow`] covers. This also gives sequential and
+    /// causal consistency.
     Session,
     /// What this client has read before.
     MonotonicReads,
-    /// Whatever the node has.
+    /// Whatever the connected node has.
     Eventual,
 }
 
@@ -34,7 +35,7 @@ impl Level {
         Some(["UNDERPIN.CONSISTENCY".to_owned()].into_iter().chain(words).collect())
     }
 
-    /// Whether it promises something over the end of a connection.
+    /// Whether its guarantee must carry over to a new connection.
     pub(crate) fn remembers(self) -> bool {
         matches!(self, Level::Session | Level::MonotonicReads)
     }

@@ -1,4 +1,4 @@
-//! The Rust SDK: a small client that speaks RESP and never lies about an outcome.
+//! The Rust SDK: a small RESP client that reports when the outcome of a request is unknown.
 //!
 //! Ordinary Redis clients work with Underpin; this one adds what they lack. A request has three
 //! outcomes, not two: it was **done** (there is an answer), it was **not done** or refused, or the
@@ -18,8 +18,8 @@
 //!     Err(error) => println!("it was not counted: {error}"),
 //! }
 //!
-//! // With a session a write carries a number, and the cluster carries it out once per number. The
-//! // client can then send an unknown write again until it knows: the answer is the first one's.
+//! // In a session, each write has a number, and the cluster executes each number only once. The
+//! // client can then retry a write whose outcome is unknown, and gets the original reply.
 //! client.open_session(std::time::Duration::from_secs(60))?;
 //! client.call(&Command::write(["INCR", "visits"]))?;
 //! # Ok::<(), Error>(())
@@ -28,20 +28,22 @@
 //! What happens to a call, in order:
 //!
 //! 1. Without a connection, the endpoints are tried in turn, starting with the one after the last
-//!    failure. Every failure is kept per endpoint: an error shows all of them, not just the last.
-//!    One that accepts connections but answers nothing is left after twice `connect_timeout`.
-//! 2. `-TRYAGAIN`, `-CLUSTERDOWN` and a lost connection *before* the request was whole on its way
-//!    mean that nothing happened: the call goes on, after a short pause, until its deadline.
-//! 3. A connection lost *after* that, or `-UNKNOWN`, leaves the outcome open. What may be repeated is
-//!    sent again: a [read](Command::read), a write marked [repeatable](Command::repeatable), and any
-//!    write of a session, under its old number. Everything else returns [`Error::Unknown`].
-//! 4. Once a write's outcome was unknown, the call ends with an answer or as unknown: a later
-//!    "not done" speaks only for its own attempt. A read that got no answer did nothing.
+//!    failure. An error lists the last failure of each endpoint. The client gives up on an endpoint
+//!    that accepts connections but does not answer after twice `connect_timeout`.
+//! 2. `-TRYAGAIN`, `-CLUSTERDOWN` and a connection that is lost *before* the whole request was sent
+//!    mean that nothing happened. The call is retried after a short pause, until its deadline.
+//! 3. A connection that is lost *after* that, or `-UNKNOWN`, leaves the outcome unknown. The client
+//!    then retries a [read](Command::read), a write that is marked as
+//!    [repeatable](Command::repeatable), and any write of a session, under its old number. Any
+//!    other write returns [`Error::Unknown`].
+//! 4. Once an attempt at a write has had an unknown outcome, the call ends with a reply or with
+//!    [`Error::Unknown`], because a later "not done" applies only to its own attempt. A read
+//!    without a reply counts as not done.
 //!
 //! The client is one connection used by one thread; it blocks, and it has no background work. Async
 //! programs call [`connect`], whose [`Cluster`] many tasks share.
 //!
-//! Unique ids need no call each: [`Ids`] makes them in the program itself.
+//! [`Ids`] generates unique ids in the program itself, without a request for each.
 //!
 //! ```no_run
 //! use underpin_client::{Ids, Options};
@@ -82,7 +84,7 @@ pub use ids::Ids;
 pub use level::Level;
 pub use lock::{Lock, LockOptions};
 pub use options::Options;
-/// What ids look like, to take them apart without asking anybody.
+/// The layout of ids, for decoding them without a request.
 pub use protocols::snowflake;
 pub use resp_client::{
     Attempt, Change, Cluster, Command, Error, ErrorCode, ErrorReason, MetaRefusal, Range, Seen,

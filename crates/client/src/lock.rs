@@ -1,10 +1,10 @@
-//! Locks that several programs share, with a queue and a fence.
+//! Distributed locks, with a queue of waiters and a fencing token.
 //!
-//! A lock is held for a lease, which a thread in the background renews. Whoever is stopped for longer (a
-//! pause of the process or of its machine, a cut network) loses it: [`Lock::is_lost`] says so from the
-//! moment at which another one may have it, whether the cluster can be reached or not. A program that
-//! writes elsewhere meanwhile can't be kept from it by any lease, so let the write carry the
-//! [fence](Lock::fence): `LOCK.FENCED name fence SET …` is refused once the lock went on.
+//! A lock is held for a lease, which a background thread renews. A holder loses the lock if it is
+//! paused or partitioned from the cluster for longer than that. [`Lock::is_lost`] is true as soon
+//! as another owner could have the lock, whether or not the cluster is reachable. No lease can stop
+//! a paused holder from writing afterwards, so send the [fencing token](Lock::fence) with each
+//! write: `LOCK.FENCED name fence SET …` is refused once the lock has passed on.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -30,12 +30,12 @@ use std::time::{Duration, Instant};
 /// How a lock is acquired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockOptions {
-    /// How long the lock stays held after the holder was last heard of. Default 10 s: longer than an
-    /// election, and than most pauses.
+    /// How long the lock stays held after its last renewal. Default 10 s, which is longer than an
+    /// election and than most pauses.
     pub lease: Duration,
-    /// How long to stand in line for it. Default: not at all.
+    /// How long to wait in the lock's queue. Default: zero.
     pub wait: Duration,
-    /// Together with others who share it. Default: alone.
+    /// Whether to take the lock in shared mode. Default: exclusive.
     pub shared: bool,
 }
 
@@ -54,10 +54,10 @@ pub struct Lock {
     renewal: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
-/// What the thread that renews the lease and the holder both know.
+/// The state that the holder shares with the renewing thread.
 #[derive(Debug)]
 struct Expiry {
-    /// Until then nobody else has the lock.
+    /// No other owner can have the lock before this time.
     until: Mutex<Instant>,
     lost: AtomicBool,
 }
@@ -77,7 +77,7 @@ impl Expiry {
 }
 
 impl Lock {
-    /// Stands in line for the lock `name`; `None` if it was not its turn in time.
+    /// Acquires the lock `name`. Returns `None` if it was not granted within [`LockOptions::wait`].
     pub fn acquire(
         options: &Options,
         name: &str,
@@ -95,17 +95,17 @@ impl Lock {
         Ok(Some(Lock { claim, fence: grant.fence, expiry, renewal }))
     }
 
-    /// The number of this grant: later ones have higher ones, for ever.
+    /// The fencing token of this grant. Every later grant has a higher one.
     pub fn fence(&self) -> u64 {
         self.fence
     }
 
-    /// Whether another one may have the lock by now.
+    /// Whether another owner may have the lock by now.
     pub fn is_lost(&self) -> bool {
         self.expiry.is_lost()
     }
 
-    /// For how long nobody else can have it, even if this program stopped now.
+    /// How long the lock is certain to stay held without another renewal.
     pub fn remaining(&self) -> Duration {
         match self.is_lost() {
             true => Duration::ZERO,
@@ -113,7 +113,7 @@ impl Lock {
         }
     }
 
-    /// Gives the lock back. `false`: it had been lost before.
+    /// Releases the lock. Returns `false` if it had already been lost.
     pub fn release(mut self) -> Result<bool, Error> {
         self.give_back()
     }
@@ -128,12 +128,12 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Whoever wants to know how it went calls `release`; otherwise the lease ends it.
+        // Only `release` reports errors. If this fails, the lease expires.
         let _ = self.give_back();
     }
 }
 
-/// Renews the lease three times in its time, until the sender goes.
+/// Starts a thread that renews the lease after each third of it, until the sender is dropped.
 fn spawn_renewal(
     mut claim: Claim,
     lease: Duration,
@@ -146,7 +146,7 @@ fn spawn_renewal(
             match claim.renew() {
                 Ok(Some(until)) => expiry.renewed(until),
                 Ok(None) => expiry.lost.store(true, Ordering::Relaxed),
-                // It is tried again, and lost by the clock if it never works.
+                // The next round retries. If no renewal succeeds, the lease expires by our clock.
                 Err(_) => {}
             }
             if expiry.is_lost() {

@@ -1,4 +1,4 @@
-//! What can be set about a client.
+//! The options of a client.
 
 use crate::level::Level;
 use resp_client::Command;
@@ -11,20 +11,22 @@ use std::time::Duration;
 /// How a client behaves.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where nodes answer, as `host:port`, or `rediss://host:port` by TLS. Any node takes any request, so one is enough; with more,
-    /// the client moves on when one fails. Default: none, and a client needs at least one.
+    /// The nodes' addresses, as `host:port`, or `rediss://host:port` for TLS. Any node accepts any
+    /// request, so one is enough. With more, the client fails over between them. A client needs at
+    /// least one.
     pub endpoints: Vec<String>,
-    /// The user whose password it is. Default: `default`.
+    /// The user name. Default: `default`.
     pub user: Option<String>,
     /// The password, if the cluster has one. Default: none.
     pub password: Option<String>,
-    /// For TLS: the certificate of the authority that signed the nodes' certificates' own, in a PEM file. Default: none.
+    /// For TLS: a PEM file with the certificate of the authority that signed the nodes'
+    /// certificates. Default: none.
     pub ca_file: Option<PathBuf>,
     /// For TLS: this client's certificate and its key, in PEM files, if nodes ask for one. Default: none.
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// The bucket, what Redis calls the database: 0 to 15. Default: 0.
     pub bucket: u8,
-    /// A bucket that was made (`underpin bucket create`), by its name or number, in place of `bucket`. Default:
+    /// The name or number of a bucket from `underpin bucket create`. It replaces `bucket`. Default:
     /// none.
     pub made: Option<String>,
     /// The name of a blocking client's connections, if the user may set one. Default: none.
@@ -34,8 +36,8 @@ pub struct Options {
     /// How long a call may take, retries included. Default: 5 seconds, several elections long.
     pub timeout: Duration,
     /// How long one connection may take to come up. Default: 1 second, so that an endpoint that
-    /// swallows packets leaves time for the others. The login may take longer: each endpoint has
-    /// an equal share of `timeout` for it.
+    /// drops packets leaves time for the others. The login may take longer: each endpoint has an
+    /// equal share of `timeout` for it.
     pub connect_timeout: Duration,
     /// A call gives up before its timeout when every endpoint was unreachable this many times in a
     /// row. Default: 2, so that a mistyped address is reported at once. A program that would rather

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 const REMEMBERED: Duration = Duration::from_secs(30);
 
-/// When each was found silent.
+/// When each endpoint was found silent.
 static SILENT: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
 
 fn silent() -> MutexGuard<'static, BTreeMap<String, Instant>> {
@@ -24,7 +24,8 @@ pub fn is_known(endpoint: &str) -> bool {
     silent().get(endpoint).is_some_and(|at| at.elapsed() < REMEMBERED)
 }
 
-/// Asks an endpoint now, unless no time or no other endpoint would be left.
+/// Probes an endpoint, and returns whether it is silent. The probe is skipped if there would be no
+/// time or no other endpoint left for a retry.
 pub(crate) fn check(endpoint: &str, options: &Options, deadline: Instant) -> bool {
     let until = Instant::now() + options.connect_timeout;
     let has_other = options.endpoints.iter().any(|it| it != endpoint && !is_known(it));

@@ -1,4 +1,5 @@
-//! The world of the async handle in any program: tokio's sockets, timers and tasks.
+//! The [`World`] in which the async client runs in ordinary programs: tokio's sockets, timers and
+//! tasks.
 
 use crate::connection::{CLOSED, describe};
 use crate::options::Options;
@@ -17,9 +18,9 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-/// The async handle, to be called within a tokio runtime that has I/O and time. It connects with its
-/// first call. Its reads are strong and it tries until its timeout, whatever [`Options::level`] and
-/// [`Options::rounds_max`] say.
+/// Creates an async client, for use in a tokio runtime with I/O and time enabled. It connects on
+/// its first call. It ignores [`Options::level`] and [`Options::rounds_max`]: its reads are strong,
+/// and it retries until its timeout.
 ///
 /// # Panics
 ///
@@ -88,7 +89,7 @@ async fn reach(options: Arc<Options>, endpoint: &str) -> io::Result<Box<dyn Line
         return Ok(Box::new(Socket { stream, unsent: VecDeque::new() }));
     };
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
-    // It reads files.
+    // This reads files, so it may block.
     let settings = tokio::task::spawn_blocking(move || {
         stream::tls_settings(&host, options.ca_file.as_deref(), options.certificate.as_ref())
     });
@@ -121,7 +122,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Line for Socket<S> {
         Ok(())
     }
 
-    /// Reads while it writes: a node takes no more requests from one who leaves its answers unread.
+    /// Reads while it writes, because a node stops reading requests from a client that does not
+    /// read its replies.
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, String>> {
         if let Poll::Ready(Err(error)) = self.poll_send(context) {
             return Poll::Ready(Err(describe(&error)));

@@ -1,7 +1,7 @@
 //! A socket, plain or with TLS.
 //!
-//! An endpoint that begins with `rediss://` is reached by TLS. Its certificate must be vouched for by the
-//! authority in [`Options::ca_file`](crate::Options::ca_file): clusters have authorities of their own
+//! An endpoint that begins with `rediss://` uses TLS. Its certificate must be signed by the
+//! authority in [`Options::ca_file`](crate::Options::ca_file), since a cluster usually has its own
 //! (`underpin cert create`).
 
 use rustls::crypto::{CryptoProvider, ring};
@@ -13,7 +13,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What an endpoint begins with that is reached by TLS.
+/// The prefix of an endpoint that uses TLS.
 pub(crate) const SCHEME: &str = "rediss://";
 
 /// A blocking connection.
@@ -26,7 +26,7 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// Where time limits are set.
+    /// The underlying socket, for setting timeouts.
     pub fn socket(&self) -> &TcpStream {
         match self {
             Stream::Plain(socket) => socket,
@@ -60,7 +60,7 @@ impl Write for Stream {
     }
 }
 
-/// Speaks TLS from now on, to the server of this name.
+/// Wraps a socket in TLS, and expects the server's certificate to name `host`.
 pub fn secure(
     socket: TcpStream,
     host: &str,
@@ -73,7 +73,7 @@ pub fn secure(
     Ok(Stream::Tls(Box::new(StreamOwned::new(connection, socket))))
 }
 
-/// Whom a connection trusts, who it is, and whom it expects.
+/// The TLS configuration for a connection to `host`, and the server name to verify.
 pub(crate) fn tls_settings(
     host: &str,
     ca: Option<&Path>,

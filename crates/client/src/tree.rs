@@ -1,9 +1,9 @@
-//! A client of a coordination tree: of Underpin's, and of any other server that speaks ZooKeeper's
-//! protocol.
+//! A client for ZooKeeper's protocol, which works with Underpin's coordination tree and with other
+//! servers.
 //!
-//! It asks for one thing at a time. A lost connection is an error of the request that was under way and of
-//! no other. Whoever has ephemeral nodes comes back to their session with [`TreeClient::resume`], if it is
-//! still there.
+//! It sends one request at a time, so a lost connection affects only the request in flight. To keep
+//! ephemeral nodes after that, reconnect to the session with [`TreeClient::resume`] before it
+//! expires.
 
 mod copy;
 mod session;
@@ -21,14 +21,14 @@ use wire::zookeeper::op;
 
 pub use wire::zookeeper::is_word_disabled;
 
-/// Who may do what with a node, as ZooKeeper has it.
+/// An entry of a node's access control list, as in ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acl {
     /// 1 reads, 2 writes, 4 creates children, 8 deletes them, 16 changes this list.
     pub perms: i32,
     /// "world", "digest", "ip" …
     pub scheme: String,
-    /// Whom.
+    /// The identity within that scheme.
     pub id: String,
 }
 
@@ -39,7 +39,7 @@ impl Acl {
     }
 }
 
-/// What is told of a node beside its data.
+/// A node's metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names are ZooKeeper's")]
 pub struct Stat {
@@ -56,14 +56,14 @@ pub struct Stat {
     pub pzxid: i64,
 }
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TreeError {
-    /// No server could be reached, or none gave a session: each endpoint, and why.
+    /// No server was reachable or granted a session. It lists each endpoint with its failure.
     Unreachable(Vec<(String, String)>),
     /// The connection was lost, or no answer came in time: a change may or may not have been made.
     Lost(String),
-    /// It was refused; the number is ZooKeeper's.
+    /// The server refused the request, with this ZooKeeper error code.
     Refused(i32),
 }
 
@@ -82,7 +82,7 @@ impl fmt::Display for TreeError {
 
 impl std::error::Error for TreeError {}
 
-/// The numbers of refusals that callers tell apart.
+/// The ZooKeeper error codes that callers handle.
 pub mod code {
     /// The server has no such operation.
     pub const UNIMPLEMENTED: i32 = -6;
@@ -92,33 +92,33 @@ pub mod code {
     pub const NO_AUTH: i32 = -102;
     /// The node has another version.
     pub const BAD_VERSION: i32 = -103;
-    /// There is such a node.
+    /// The node already exists.
     pub const NODE_EXISTS: i32 = -110;
     /// The node has children.
     pub const NOT_EMPTY: i32 = -111;
-    /// There is no such session any more.
+    /// The session has expired.
     pub const SESSION_EXPIRED: i32 = -112;
 }
 
-/// How long a node lasts, and whether a number follows its path (`CreateMode`).
+/// A node's lifetime, and whether a sequence number is appended to its path (`CreateMode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Until it is deleted.
     Persistent = 0,
     /// As long as its session.
     Ephemeral = 1,
-    /// Until it is deleted; with a number.
+    /// Persistent, with a sequence number.
     PersistentSequential = 2,
-    /// As long as its session; with a number.
+    /// Ephemeral, with a sequence number.
     EphemeralSequential = 3,
 }
 
-/// Something that a watch saw.
+/// An event of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// 1 created, 2 deleted, 3 data changed, 4 children changed.
     pub what: i32,
-    /// Where.
+    /// The node's path.
     pub path: String,
 }
 
@@ -126,22 +126,23 @@ pub struct Event {
 #[derive(Debug)]
 pub struct TreeClient {
     stream: TcpStream,
-    /// What came and was not read yet.
+    /// Bytes that were received and not parsed yet.
     received: Vec<u8>,
     events: VecDeque<Event>,
     xid: i32,
-    /// No answer takes longer.
+    /// The longest wait for a reply.
     timeout: Duration,
     session: Session,
 }
 
 impl TreeClient {
-    /// Connects to the first endpoint that gives a session. No answer takes longer than `timeout`.
+    /// Connects to the first endpoint that grants a session. Each request waits at most `timeout`
+    /// for its reply.
     pub fn open(endpoints: &[String], timeout: Duration) -> Result<TreeClient, TreeError> {
         TreeClient::join(&Session::new(endpoints, timeout), timeout)
     }
 
-    /// Proves who this client is.
+    /// Authenticates this connection.
     pub fn add_auth(&mut self, scheme: &str, proof: &str) -> Result<(), TreeError> {
         let write = |frame: &mut Writer| {
             frame.int(0);
@@ -151,12 +152,12 @@ impl TreeClient {
         self.ask(op::AUTH, write, |_| Ok(()))
     }
 
-    /// A node's data and stat. Of a node without data, they are empty.
+    /// A node's data and stat. A node without data returns empty bytes.
     pub fn get(&mut self, path: &str) -> Result<(Vec<u8>, Stat), TreeError> {
         self.data(path).map(|(data, stat)| (data.unwrap_or_default(), stat))
     }
 
-    /// A node's data, if it has any, and stat. ZooKeeper tells none from an empty one.
+    /// A node's data, if it has any, and stat. ZooKeeper distinguishes null from empty data.
     pub fn data(&mut self, path: &str) -> Result<(Option<Vec<u8>>, Stat), TreeError> {
         self.ask(op::GET_DATA, at(path), |from| {
             Ok((from.buffer()?.map(|data| data.to_vec()), read_stat(from)?))
@@ -196,7 +197,7 @@ impl TreeClient {
         })
     }
 
-    /// Creates a node, and says where.
+    /// Creates a node, and returns its path.
     pub fn create(
         &mut self,
         path: &str,
@@ -207,7 +208,7 @@ impl TreeClient {
         self.create_with(path, Some(data), acls, mode)
     }
 
-    /// The same, perhaps without data.
+    /// Like [`TreeClient::create`], but the data may be null.
     pub fn create_with(
         &mut self,
         path: &str,
@@ -229,7 +230,7 @@ impl TreeClient {
         self.set_with(path, Some(data), version)
     }
 
-    /// The same, perhaps to none.
+    /// Like [`TreeClient::set`], but the data may be null.
     pub fn set_with(
         &mut self,
         path: &str,
@@ -254,8 +255,9 @@ impl TreeClient {
         self.ask(op::SET_ACL, write, |_| Ok(()))
     }
 
-    /// Has the next numbered child of a node get at least this number. Only Underpin knows how; others
-    /// refuse it with [`code::UNIMPLEMENTED`] and end the connection.
+    /// Raises the sequence number of a node's next sequential child to at least `next`. Only
+    /// Underpin supports this. Other servers refuse it with [`code::UNIMPLEMENTED`] and close the
+    /// connection.
     pub fn number(&mut self, path: &str, next: i32) -> Result<(), TreeError> {
         let write = |frame: &mut Writer| {
             frame.string(path);
@@ -278,7 +280,7 @@ impl TreeClient {
         self.ask(op::DELETE, write, |_| Ok(()))
     }
 
-    /// Has every change to a node, and with `below` to all nodes below it, told from now on.
+    /// Adds a persistent watch on a node, and with `below` also on all its descendants.
     pub fn watch(&mut self, path: &str, below: bool) -> Result<(), TreeError> {
         let write = |frame: &mut Writer| {
             frame.string(path);
@@ -287,17 +289,17 @@ impl TreeClient {
         self.ask(op::ADD_WATCH, write, |_| Ok(()))
     }
 
-    /// What watches have seen and nobody has asked for yet.
+    /// Takes the watch events that have been received so far.
     pub fn take_events(&mut self) -> Vec<Event> {
         self.events.drain(..).collect()
     }
 
-    /// Ends the session, with its nodes.
+    /// Closes the session, which deletes its ephemeral nodes.
     pub fn close(mut self) -> Result<(), TreeError> {
         self.ask(op::CLOSE, |_| {}, |_| Ok(()))
     }
 
-    /// The next thing that a watch sees, however long that takes.
+    /// Waits for the next watch event, without a time limit.
     pub fn next_event(&mut self) -> Result<Event, TreeError> {
         loop {
             if let Some(event) = self.event_within(self.timeout)? {
@@ -345,7 +347,8 @@ impl TreeClient {
         }
     }
 
-    /// Keeps a frame that is an event; of an answer its number, its error and the rest.
+    /// Queues a frame that is a watch event. For a reply, it returns the xid, the error code and
+    /// the body.
     fn dispatch(&mut self, mut frame: Reader) -> Result<Option<(i32, i32, Reader)>, Malformed> {
         let (xid, _zxid, error) = (frame.int()?, frame.long()?, frame.int()?);
         if xid != -1 {
@@ -398,14 +401,14 @@ impl TreeClient {
 
 const TIMEOUT: &str = "no answer in time";
 
-/// An answer is never that long: what lists a million children takes a third of it.
+/// The limit of a reply's size. A list of a million children takes a third of it.
 const FRAME_BYTES_MAX: usize = 256 << 20;
 
 fn malformed(_: Malformed) -> TreeError {
     TreeError::Lost("an answer that can't be read".into())
 }
 
-/// Asks about a node without leaving a watch.
+/// Writes the body of a request that reads a node without setting a watch.
 fn at(path: &str) -> impl FnOnce(&mut Writer) {
     move |frame| {
         frame.string(path);
@@ -438,7 +441,7 @@ pub fn read_stat(from: &mut Reader) -> Result<Stat, Malformed> {
     })
 }
 
-/// Asks a server for a four letter word, in text.
+/// Sends a four-letter command, such as `ruok`, and returns the server's text.
 pub fn four_letters(endpoint: &str, word: &str, timeout: Duration) -> Result<String, String> {
     let text = |error: std::io::Error| error.to_string();
     let mut stream = crate::tcp::connect(endpoint, timeout).map_err(text)?;

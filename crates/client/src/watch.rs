@@ -5,7 +5,7 @@ use resp_client::Error;
 use resp_client::watch::{ROUND, Seen, Watched};
 use std::time::{Duration, Instant};
 
-/// Tells what changes among some keys: each change once and in order, also after a node has died.
+/// Reports the changes of some keys, each once and in order, even if a node fails.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -27,20 +27,20 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Watcher {
     client: Client,
-    /// How long an answer may take that is due.
+    /// How long a reply may take, beyond the requested wait.
     timeout: Duration,
     keys: Watched,
-    /// Where it goes on.
+    /// The version after which it continues.
     version: Option<String>,
 }
 
 impl Watcher {
-    /// Of one key.
+    /// Watches one key.
     pub fn key(options: Options, name: &str) -> Watcher {
         Watcher::new(options, Watched::key(name))
     }
 
-    /// Of all keys that begin so.
+    /// Watches all keys with this prefix.
     pub fn prefix(options: Options, prefix: &str) -> Watcher {
         Watcher::new(options, Watched::prefix(prefix))
     }
@@ -49,24 +49,25 @@ impl Watcher {
         Watcher { timeout: options.timeout, client: Client::new(options), keys, version: None }
     }
 
-    /// Goes on after this version, which an earlier watcher had come to.
+    /// Continues after a version that an earlier watcher has reached.
     #[must_use]
     pub fn after(self, version: &str) -> Watcher {
         Watcher { version: Some(version.to_owned()), ..self }
     }
 
-    /// The version that it has come to; none before the first [`Watcher::wait`].
+    /// The version that it has reached; `None` before the first [`Watcher::wait`].
     pub fn version(&self) -> Option<&str> {
         self.version.as_deref()
     }
 
-    /// The next changes: as soon as there are some, or none after so long.
+    /// Returns the next changes as soon as there are any, or no changes after `most`.
     pub fn wait(&mut self, most: Duration) -> Result<Seen, Error> {
-        // Without an end, if that lies beyond what a clock can say.
+        // There is no deadline if it would overflow.
         let end = Instant::now().checked_add(most);
         loop {
             let left = end.map_or(ROUND, |end| end.saturating_duration_since(Instant::now()));
-            // First it learns where it begins, or it would start over if this node died.
+            // The first request only fetches the starting version, so that a failover loses no
+            // changes.
             let left = if self.version.is_some() { left.min(ROUND) } else { Duration::ZERO };
             let command = self.keys.command(self.version.as_deref(), left);
             let answer = self.client.call_within(self.timeout + left, &command)?;

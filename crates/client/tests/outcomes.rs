@@ -1,4 +1,4 @@
-//! A server that breaks off at nasty moments, and what the client says about the outcome.
+//! The outcomes that the client reports when a server fails at awkward moments.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

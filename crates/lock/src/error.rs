@@ -1,15 +1,15 @@
-//! What went wrong, by what a caller would do.
+//! The errors of locks, grouped by what the caller should do.
 
 use std::fmt;
 
-/// Why a lock could not be asked for.
+/// Why an operation on a lock failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
     /// No server answered in time. Trying again may help.
     Unreachable(String),
-    /// It can't succeed as it was asked for.
+    /// The request is invalid or not allowed, so retrying does not help.
     Refused(String),
-    /// The owner had the lock and lost it: it can't be acquired once more before it was released.
+    /// The owner has lost the lock, and must release it before acquiring it again.
     Lost,
 }
 

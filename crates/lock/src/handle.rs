@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 /// How a lock is held.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// How long the lock stays held after its owner was last heard of. Default 10 s, longer than most
-    /// pauses. ZooKeeper's servers have bounds of their own.
+    /// How long the lock stays held after its last renewal. Default 10 s, longer than most pauses.
+    /// ZooKeeper's servers have bounds of their own.
     pub lease: Duration,
     /// Whether a thread renews the lease while the lock is held. Default: yes.
     pub renewed: bool,
@@ -32,7 +32,7 @@ pub struct Handle<K: Backend> {
     renews: bool,
 }
 
-/// What the owner and its threads both know.
+/// The state that the owner shares with its threads.
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
@@ -41,12 +41,12 @@ struct Shared {
 
 #[derive(Debug)]
 struct State {
-    /// Which time it is that the lock is held: threads tell one from the next.
+    /// Counts the periods in which the lock was held, so that the threads can tell them apart.
     turn: u64,
-    /// How often the owner has it; 0 if not at all.
+    /// How many times the owner has acquired it; 0 if it is not held.
     count: u32,
     until: Instant,
-    /// What the last answer gave. A server may have bounds of its own.
+    /// The lease that was last granted. A server may grant another than was requested.
     lease: Duration,
     fence: Option<u64>,
     lost: bool,
@@ -60,7 +60,7 @@ impl State {
     }
 }
 
-/// So many times in a lease the threads look whether there is something to do, unless they are told.
+/// How many times in each lease the threads wake up, unless they are notified.
 const LOOKS: u32 = 8;
 /// The pause after a server that could not be reached.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -70,17 +70,17 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until something changed, or for so long.
+    /// Waits for a notification, or for `limit`.
     fn wait<'a>(&self, state: MutexGuard<'a, State>, limit: Duration) -> MutexGuard<'a, State> {
         let waited = self.changed.wait_timeout(state, limit);
         waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// What the backend said about a renewal. Whether the lock is still had.
+    /// Records the result of a renewal, and returns whether the lock is still held.
     fn renewed(&self, until: Option<Instant>) -> bool {
         let mut state = self.state();
         match until {
-            // The owner may have been told of the loss: then it is one.
+            // A loss is final, since it may already have been reported to the owner.
             Some(until) if !state.is_lost() => {
                 (state.until, state.lease) = (until, left(until));
                 true
@@ -95,7 +95,7 @@ impl Shared {
 }
 
 impl<K: Backend> Handle<K> {
-    /// The lock that `backend` keeps.
+    /// Creates a lock on `backend`.
     pub fn new(backend: K, settings: Settings) -> Handle<K> {
         let state = State {
             turn: 0,
@@ -110,7 +110,7 @@ impl<K: Backend> Handle<K> {
         Handle { backend: Arc::new(Mutex::new(backend)), shared, settings, renews: false }
     }
 
-    /// Takes the lock that this owner does not have, and starts what renews it.
+    /// Acquires a lock that this owner does not hold, and starts the renewing thread.
     fn enter(&mut self, limit: Duration) -> Result<bool, Error> {
         let deadline = Instant::now() + limit.min(client::WAIT_MAX);
         let lease = self.settings.lease;
@@ -129,7 +129,7 @@ impl<K: Backend> Handle<K> {
             *state =
                 State { turn, count: 1, until, lease: given, fence, lost: false, closed: false };
             if given < lease / 2 {
-                // Sooner than the threads would look.
+                // The lease may need renewal before the threads would wake up.
                 self.shared.changed.notify_all();
             }
         }
@@ -141,7 +141,7 @@ impl<K: Backend> Handle<K> {
         Ok(true)
     }
 
-    /// Has the lease begin again for an owner that has the lock so often. Whether it still has it.
+    /// Renews the lease and sets the count of acquisitions. Returns whether the lock is still held.
     fn keep(&mut self, count: u32) -> Result<bool, Error> {
         let until = backend(&self.backend).keep(self.settings.lease, count)?;
         let kept = self.shared.renewed(until);
@@ -156,7 +156,7 @@ fn left(until: Instant) -> Duration {
     until.saturating_duration_since(Instant::now())
 }
 
-/// The backend, alone. A backend that panicked goes on: what it asks next brings it in step.
+/// Locks the backend. It stays usable after a panic, since its next request brings it up to date.
 fn backend<K>(backend: &Mutex<K>) -> MutexGuard<'_, K> {
     backend.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -187,7 +187,7 @@ impl<K: Backend> Lock for Handle<K> {
         let (count, lost) = {
             let mut state = self.shared.state();
             let before = (state.count, state.is_lost());
-            // Nobody is to be told of a loss from here on.
+            // From here on, a loss is not reported.
             if before.0 == 1 || before.1 {
                 state.count = state.count.saturating_sub(1);
             }
@@ -195,7 +195,8 @@ impl<K: Backend> Lock for Handle<K> {
         };
         match count {
             0 => Ok(false),
-            // Others need not wait for what may be left of it; nothing depends on that.
+            // Release it anyway, so that others need not wait for the rest of the lease. A failure
+            // is harmless.
             1 if lost => Ok(backend(&self.backend).leave().is_ok_and(|_| false)),
             _ if lost => Ok(false),
             1 => backend(&self.backend).leave(),
@@ -231,7 +232,7 @@ impl<K: Backend> Drop for Handle<K> {
             std::mem::take(&mut state.count) > 0
         };
         if held {
-            // Whoever wants to know how it went calls `release`; otherwise the lease ends it.
+            // Only `release` reports errors. If this fails, the lease expires.
             let _ = backend(&self.backend).leave();
         }
     }
@@ -262,13 +263,13 @@ fn renew<K: Backend>(kept: &Mutex<K>, shared: &Shared, lease: Duration) {
         };
         state = shared.state();
         if matches!(renewed, Some(Err(_))) {
-            // It is tried again, and lost by the clock if it never works.
+            // Retry soon. If no renewal succeeds, the lease expires by our clock.
             state = shared.wait(state, PAUSE.min(pause));
         }
     }
 }
 
-/// Tells of each loss once, until the handle is gone.
+/// Reports each loss once, until the handle is dropped.
 fn watch(shared: &Shared, pause: Duration, mut tell: Box<dyn FnMut() + Send>) {
     let (mut told, mut state) = (0, shared.state());
     while !state.closed {

@@ -1,4 +1,4 @@
-//! Locks that several programs share, in whatever a team has already: a database, Redis, ZooKeeper, or
+//! Distributed locks on a server that you already have: a SQL database, Redis, ZooKeeper or
 //! Underpin.
 //!
 //! ```no_run
@@ -14,20 +14,20 @@
 //! # Ok::<(), underpin_lock::Error>(())
 //! ```
 //!
-//! All of them keep a lock for a *lease*: whoever was not heard of for so long has lost it. The owner
-//! counts the lease by its own clock from before it asked, so [`Lock::remaining`] ends before anybody
-//! else can have the lock, whether the server can be reached or not. Between a look at it and the write
-//! that it is to protect a program can still stand still for longer than the lease. Against that only the
-//! place that is written to can help, by refusing a [fence](Lock::fence) older than the newest that it
-//! saw.
+//! Every lock is held for a *lease*, and is lost if that is not renewed in time. The owner counts
+//! the lease on its own clock, from before it sent the request. So [`Lock::remaining`] reaches zero
+//! before anybody else can have the lock, whether or not the server is reachable. A program can
+//! still pause for longer than the lease between checking it and writing. Only the system that is
+//! written to can prevent harm then, by refusing a [fencing token](Lock::fence) that is older than
+//! the newest it has seen.
 //!
-//! | module | where the lock lies | fence | who waits |
+//! | module | where the lock is stored | fencing token | how owners wait |
 //! | --- | --- | --- | --- |
-//! | [`sql`] | a row in MariaDB or PostgreSQL | yes | stands in line in the database |
-//! | [`redis`] | a key | no | hears of a release, and all try |
-//! | [`redlock`] | a key on most of several servers | no | the same, with random pauses |
-//! | [`zookeeper`] | a node that lives as long as its session | yes | watches the one before it |
-//! | [`underpin`] | the cluster's own | yes | stands in line in the cluster |
+//! | [`sql`] | a row in MariaDB or PostgreSQL | yes | in a queue in the database |
+//! | [`redis`] | a key | no | all retry when a release is published |
+//! | [`redlock`] | a key on a majority of several servers | no | the same, with random pauses |
+//! | [`zookeeper`] | an ephemeral node | yes | each watches its predecessor |
+//! | [`underpin`] | a native lock of the cluster | yes | in a queue in the cluster |
 //!
 //! # Where things are
 //!
@@ -44,17 +44,18 @@ pub mod sql;
 pub mod underpin;
 pub mod zookeeper;
 
-/// Where a server of Redis' protocol is.
+/// The options for connecting to Redis or Underpin.
 pub use client::Options;
 pub use error::Error;
 pub use handle::{Handle, Settings};
 
 use std::time::{Duration, Instant};
 
-/// A lock as one owner sees it. Who owns this value is the owner: it may acquire again what it has, and
-/// releases it as often.
+/// A reentrant lock. This value is the owner: it may acquire the lock again while holding it, and
+/// must release it equally often.
 pub trait Lock: Send {
-    /// Takes the lock, and waits for it no longer than `limit`. `false`: others had it for so long.
+    /// Acquires the lock, waiting at most `limit`. Returns `false` if others held it for all that
+    /// time.
     fn acquire(&mut self, limit: Duration) -> Result<bool, Error>;
 
     /// Takes the lock if it is free.
@@ -62,49 +63,53 @@ pub trait Lock: Send {
         self.acquire(Duration::ZERO)
     }
 
-    /// Has the lease begin again. `false`: the lock is lost.
+    /// Renews the lease. Returns `false` if the lock is lost.
     fn renew(&mut self) -> Result<bool, Error>;
 
-    /// Gives the lock back, or one of several acquisitions. `false`: it had been lost, or was never had.
-    /// After an error it is not had any more; others may have it when its lease is over.
+    /// Releases one acquisition. Returns `false` if the lock was lost or not held. If releasing the
+    /// last acquisition fails, the lock no longer counts as held, and others can take it when its
+    /// lease expires.
     fn release(&mut self) -> Result<bool, Error>;
 
-    /// For how long nobody else can have it, even if this program stopped now. Nothing, if it is lost.
+    /// How long the lock is certain to stay held without another renewal. It is zero if the lock is
+    /// lost.
     fn remaining(&self) -> Duration;
 
-    /// The number of this acquisition, where the server gives one: later ones have higher ones.
+    /// The fencing token of this acquisition, if the server gives one. Later acquisitions have
+    /// higher ones.
     fn fence(&self) -> Option<u64>;
 
-    /// Has this called when the lock is lost, at the latest when [`Lock::remaining`] comes to its end.
+    /// Registers a callback for the loss of the lock. It is called at the latest when
+    /// [`Lock::remaining`] reaches zero.
     fn on_lost(&mut self, tell: Box<dyn FnMut() + Send>);
 }
 
-/// What a kind of server knows of one lock and one owner. [`Handle`] makes a [`Lock`] of it: it counts
-/// acquisitions and the lease, renews, and tells of a loss.
+/// The requests of one owner for one lock, on one kind of server. [`Handle`] turns it into a
+/// [`Lock`]: it counts acquisitions, tracks and renews the lease, and reports a loss.
 pub trait Backend: Send + Sized + 'static {
-    /// Takes the lock for the first time, and waits for it until `deadline`. What is left of an earlier
-    /// attempt of the same owner is its own.
+    /// Acquires a lock that this owner does not hold, waiting until `deadline`. It takes over what
+    /// an earlier attempt of the same owner has left on the server.
     fn take(&mut self, lease: Duration, deadline: Instant) -> Result<Option<Grant>, Error>;
 
-    /// Has the lease begin again for an owner that acquired the lock `count` times: until when it lasts, or
-    /// `None` if the lock is lost.
+    /// Renews the lease of an owner that has acquired the lock `count` times. Returns when the
+    /// lease expires, or `None` if the lock is lost.
     fn keep(&mut self, lease: Duration, count: u32) -> Result<Option<Instant>, Error>;
 
-    /// Gives the lock back. `false`: it had been lost.
+    /// Releases the lock. Returns `false` if it had been lost.
     fn leave(&mut self) -> Result<bool, Error>;
 
-    /// The lock.
+    /// Wraps this backend in a [`Handle`].
     fn lock(self, settings: Settings) -> Handle<Self> {
         Handle::new(self, settings)
     }
 }
 
-/// The lock is had.
+/// A successful acquisition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Until then nobody else has it.
+    /// No other owner can have the lock before this time.
     pub until: Instant,
-    /// Its number, where there is one.
+    /// The fencing token, if the server gives one.
     pub fence: Option<u64>,
 }
 
@@ -115,7 +120,7 @@ fn owner() -> String {
     format!("{:016x}{:016x}", random(), random())
 }
 
-/// When a lease ends that was asked for at `asked`: the server's clock and ours may run apart a little.
+/// When a lease that was requested at `asked` expires, less 1 % for clock drift.
 fn end(asked: Instant, lease: Duration) -> Instant {
     asked + lease - lease / 100
 }

@@ -1,19 +1,19 @@
 //! A lock in one Redis: a key with the owner's token, which only that owner extends or deletes.
 //!
 //! ```text
-//! SET reports 5f0c… NX PX 10000     -> OK, or nothing: another one has it
-//! (a script)                        -> deletes it if it is 5f0c…, and says so on reports:free
+//! SET reports 5f0c… NX PX 10000     -> OK, or nil if another owner has it
+//! (a script)                        -> deletes it if it is 5f0c…, and publishes to reports:free
 //! ```
 //!
-//! redis-py's `Lock` uses its key in the same way, so both keep each other out. Who waits hears of the
-//! release and then tries again, all at once: whoever comes first has it.
+//! redis-py's `Lock` uses its key in the same way, so the two exclude each other. Waiters subscribe
+//! to releases and then all retry at once, and the first one wins.
 //!
 //! A user without permission for the channel can use the lock all the same: it polls while it
 //! waits, and others notice its release within a second.
 //!
-//! Redis gives no fence, and what it forgets is free: a server that was restarted without its last writes,
-//! or a replica that took over before it had them, gives the lock away while it is held. Its clock decides
-//! when a lease is over.
+//! Redis gives no fencing token, and a lock whose key it loses is free. So a server that restarts
+//! without its last writes, or a replica that takes over without them, can grant a lock that is
+//! still held. The server's clock decides when a lease expires.
 
 use crate::{Backend, Error, Grant, end, owner};
 use client::{Channel, Client, Command, Options, Value};
@@ -27,7 +27,7 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// The lock `name` for a new owner. Nothing is asked yet.
+    /// The lock `name` for a new owner. It sends no request yet.
     ///
     /// # Panics
     ///
@@ -51,7 +51,7 @@ impl Backend for Redis {
             if left.is_zero() {
                 return Ok(None);
             }
-            // What ends by itself is not published.
+            // An expiry is not published, so wait no longer than the key's TTL.
             let expires = if let Found::Taken { left } = found { left } else { lease };
             self.releases.wait(left.min(expires))?;
         }
@@ -67,16 +67,16 @@ impl Backend for Redis {
     }
 }
 
-/// What became of an attempt.
+/// The result of an attempt to set the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
     /// The key is set.
     Set,
     /// It was this owner's already: an answer was lost, or the key was set through another server.
     Mine,
-    /// It has another's, for so long.
+    /// Another owner has the key.
     Taken {
-        /// Until it ends by itself.
+        /// The time until it expires.
         left: Duration,
     },
 }
@@ -116,7 +116,8 @@ impl Key {
         if token.text() == Some(&self.owner) && self.keep(lease)? {
             return Ok(Found::Mine);
         }
-        // Nothing, if it ended meanwhile; without an end of its own, somebody may still delete it.
+        // The TTL is negative if the key has expired meanwhile, or has no TTL. Somebody may still
+        // delete a key without one.
         let left = match left.integer().unwrap_or(0) {
             -1 => lease,
             left => Duration::from_millis(u64::try_from(left).unwrap_or(0) + 1),
@@ -136,7 +137,8 @@ impl Key {
         let releases = releases(&self.name);
         let words = ["EVAL", LEAVE, "1", &self.name, &self.owner, &releases].map(str::to_owned);
         match self.client.call(&Command::write(words.clone())) {
-            // If it was deleted then, it was this owner's; whether it was is all that can't be told.
+            // If the first attempt has deleted the key, the retry cannot tell. So assume that it
+            // was this owner's.
             Err(client::Error::Unknown { .. }) => {
                 self.client.call(&Command::repeatable(words))?;
                 Ok(true)
@@ -151,7 +153,7 @@ fn releases(name: &str) -> String {
     format!("{name}:free")
 }
 
-/// Hears of releases.
+/// A subscription to a lock's releases.
 #[derive(Debug)]
 pub(crate) struct ReleaseChannel {
     options: Options,
@@ -176,8 +178,8 @@ impl ReleaseChannel {
         }
     }
 
-    /// Waits for a release, no longer than `limit`. The first call returns at once: what was released
-    /// before it was not heard of.
+    /// Waits at most `limit` for a release. The first call only subscribes and returns, so that the
+    /// caller retries in case it has missed a release.
     pub fn wait(&mut self, limit: Duration) -> Result<(), Error> {
         if self.is_denied {
             std::thread::sleep(limit.min(POLL));

@@ -1,12 +1,14 @@
-//! A lock on most of several Redis servers that know nothing of each other: antirez' Redlock.
+//! A lock on a majority of several independent Redis servers: antirez' Redlock.
 //!
-//! It outlives the loss of a minority. It gives no fence, and it rests on clocks and on memory: servers that
-//! forget what they had (a restart without its last writes), or whose clocks jump, give the lock away while
-//! it is held. So start a server that lost its keys only when the longest lease is over.
+//! It survives the loss of a minority. It gives no fencing token, and relies on the servers' clocks
+//! and durability: servers that restart without their last writes, or whose clocks jump, can grant
+//! a lock that is still held. So wait for the longest lease before starting a server that has lost
+//! its keys.
 //!
-//! The servers are meant to be independent. Nodes of one cluster have the same keys, so a client that only
-//! counts who said yes never gets most of them. This one sees that the key is its own there already. It is
-//! the cluster's lock then, and [`Redis`](crate::redis::Redis) has it with one request instead of several.
+//! The nodes of one cluster are not independent, since they have the same keys. There, a client
+//! that only counts successful `SET`s never gets a majority. This one also counts the servers on
+//! which the key already has its own token. That works, but [`Redis`](crate::redis::Redis) takes
+//! the same lock with one request instead of several.
 
 use crate::redis::{Found, Key, ReleaseChannel};
 use crate::{Backend, Error, Grant, end, owner};
@@ -19,22 +21,22 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Redlock {
     keys: Vec<Key>,
-    /// Where releases are heard of: any will do, since they are published on all.
+    /// The release channel of each server. Any one is enough, since releases are published on all.
     releases: Vec<ReleaseChannel>,
     /// Whether the servers turned out to have the same keys.
     share_keys: bool,
 }
 
-/// No server is waited for longer, or one that is gone would use up the lease.
+/// The default timeout for one server, so that a dead one does not use up the lease.
 const TIMEOUT: Duration = Duration::from_millis(200);
-/// Those who hear of a release at the same time try again at different ones: who would share the servers
-/// with others has none.
+/// The longest random delay before a retry. Waiters that retried together could split the servers,
+/// so that none gets a majority.
 const JITTER_MAX: Duration = Duration::from_millis(10);
-/// Who can hear of nothing tries again after so long.
+/// A waiter that receives no release retries after this time.
 const POLL: Duration = Duration::from_millis(100);
 
 impl Redlock {
-    /// The lock `name` on these servers, for a new owner. Nothing is asked yet.
+    /// The lock `name` on these servers, for a new owner. It sends no request yet.
     ///
     /// # Panics
     ///
@@ -43,7 +45,8 @@ impl Redlock {
         Redlock::with_patience(servers, name, TIMEOUT)
     }
 
-    /// The same for servers that may need more than 200 ms to answer. It should be little beside the lease.
+    /// Like [`Redlock::new`], with another timeout for each server than 200 ms. It should be much
+    /// shorter than the lease.
     ///
     /// # Panics
     ///
@@ -75,7 +78,7 @@ impl Redlock {
         })
     }
 
-    /// Whether most servers said yes, or why so few could say anything.
+    /// Whether a majority said yes. It is an error if no majority has answered.
     fn most(&self, answers: &[Result<bool, Error>]) -> Result<bool, Error> {
         let most = self.keys.len() / 2 + 1;
         let yes = answers.iter().filter(|answer| **answer == Ok(true)).count();

@@ -1,5 +1,6 @@
-//! A lock of an Underpin cluster: it stands on a majority of its disks, has a line, and a fence that the
-//! cluster checks itself (`LOCK.FENCED name fence SET …`).
+//! A native lock of an Underpin cluster. It is durable on a majority of replicas, has a queue of
+//! waiters, and gives a fencing token that the cluster itself can check
+//! (`LOCK.FENCED name fence SET …`).
 
 use crate::{Backend, Error, Grant};
 use client::{Claim, Options};
@@ -16,12 +17,12 @@ pub struct Underpin {
 }
 
 impl Underpin {
-    /// The lock `name` for a new owner. Nothing is asked yet.
+    /// The lock `name` for a new owner. It sends no request yet.
     pub fn new(options: &Options, name: &str) -> Underpin {
         Underpin { options: options.clone(), name: name.to_owned(), shared: false, claim: None }
     }
 
-    /// The same, together with others that share it.
+    /// Like [`Underpin::new`], in shared mode.
     pub fn shared(options: &Options, name: &str) -> Underpin {
         Underpin { shared: true, ..Underpin::new(options, name) }
     }

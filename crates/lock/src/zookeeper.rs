@@ -1,5 +1,5 @@
-//! A lock in ZooKeeper, or in any server of its protocol: every owner has a numbered node below the lock's,
-//! and the lowest number has the lock.
+//! A lock in ZooKeeper, or in any server of its protocol. Every owner creates a sequential node
+//! below the lock's node, and the lowest number has the lock.
 //!
 //! ```text
 //! /locks/reports/5f0c…-write-0000000007     has the lock
@@ -7,27 +7,27 @@
 //! /locks/reports/07de…-write-0000000009     watches 8
 //! ```
 //!
-//! So a release wakes one owner, not all. Those who only read have the lock together: a reader watches the
-//! last writer before it.
+//! So a release wakes only one waiter. Readers share the lock, and each watches the last writer
+//! before it.
 //!
-//! Nodes end with their owner's session, which is the lease: the server bounds how long or short it may be.
-//! A lost connection loses nothing yet. The backend comes back to its session, on another server if need be,
-//! and only if that has ended is the lock lost.
+//! The nodes are ephemeral, so the session is the lease, and the server limits its length. After a
+//! lost connection, the backend resumes the session, on another server if necessary. The lock is
+//! lost only if the session has expired.
 
 use crate::{Backend, Error, Grant, end, owner};
 use client::tree::{Acl, Mode, TreeClient, TreeError, code};
 use std::time::{Duration, Instant};
 
-/// Below which node locks lie.
+/// The parent node of all locks.
 const ROOT: &str = "/locks";
 
-/// A place in a lock's line.
+/// One owner's place in a lock's queue.
 #[derive(Debug)]
 pub struct ZooKeeper {
     endpoints: Vec<String>,
     /// The lock's own node.
     parent: String,
-    /// How this owner's node begins: its name, and whether it writes.
+    /// The prefix of this owner's node: the owner's name, and `read` or `write`.
     prefix: String,
     shared: bool,
     session: Option<TreeClient>,
@@ -36,12 +36,12 @@ pub struct ZooKeeper {
 }
 
 impl ZooKeeper {
-    /// The lock `name` for a new owner. Nothing is asked yet.
+    /// The lock `name` for a new owner. It sends no request yet.
     pub fn new(endpoints: &[String], name: &str) -> ZooKeeper {
         ZooKeeper::of(endpoints, name, false)
     }
 
-    /// The same for somebody who only reads: together with others who do, and with nobody else.
+    /// Like [`ZooKeeper::new`], in shared mode: it excludes writers, but not other readers.
     pub fn shared(endpoints: &[String], name: &str) -> ZooKeeper {
         ZooKeeper::of(endpoints, name, true)
     }
@@ -57,7 +57,8 @@ impl ZooKeeper {
         }
     }
 
-    /// Asks within the session. If the connection is lost, it asks again on the next one.
+    /// Sends a request in the session. If the connection is lost, it resumes the session and
+    /// retries once.
     fn ask<T>(
         &mut self,
         mut ask: impl FnMut(&mut TreeClient) -> Result<T, TreeError>,
@@ -77,7 +78,8 @@ impl ZooKeeper {
         }
     }
 
-    /// Stands in line. A node that was made though its answer was lost is found again.
+    /// Creates this owner's node. After a lost reply, it finds the node instead of creating a
+    /// second one.
     fn join_queue(&mut self) -> Result<String, Failed> {
         let path = format!("{}/{}", self.parent, self.prefix);
         let (parent, prefix) = (self.parent.clone(), self.prefix.clone());
@@ -85,7 +87,7 @@ impl ZooKeeper {
         self.ask(|session| {
             if !std::mem::take(&mut first) {
                 let names = match session.children(&parent) {
-                    // Nobody ever stood here: the connection was lost before the line was made.
+                    // The connection was lost before the lock's own node was created.
                     Err(TreeError::Refused(code::NO_NODE)) => Vec::new(),
                     names => names?,
                 };
@@ -111,7 +113,8 @@ impl ZooKeeper {
         })
     }
 
-    /// Whom this owner waits for: the node before it, or before a reader the last writer.
+    /// The node that this owner waits for: its predecessor, or for a reader the last writer before
+    /// it.
     fn before(&mut self, node: &str) -> Result<Option<String>, Failed> {
         let parent = self.parent.clone();
         let mut names = self.ask(|session| session.children(&parent))?;
@@ -124,7 +127,7 @@ impl ZooKeeper {
         Ok(other.map(|name| format!("{parent}/{name}")))
     }
 
-    /// Waits for its turn. Whether that came before the deadline.
+    /// Waits for this owner's turn, and returns whether it came before the deadline.
     fn wait(&mut self, node: &str, deadline: Instant) -> Result<bool, Failed> {
         loop {
             let Some(other) = self.before(node)? else { return Ok(true) };
@@ -132,7 +135,7 @@ impl ZooKeeper {
             if left.is_zero() {
                 return Ok(false);
             }
-            // Whoever is gone by now leaves no watch that would ever be heard.
+            // If that node is already gone, its watch would never fire.
             self.ask(|session| {
                 if session.exists_watched(&other)?.is_some() {
                     session.event_within(deadline.saturating_duration_since(Instant::now()))?;
@@ -149,7 +152,7 @@ impl ZooKeeper {
             self.node = None;
             self.session = Some(TreeClient::open_session(&self.endpoints, lease)?);
         }
-        // Who lost the server for a while keeps its place.
+        // An owner that was disconnected for a while keeps its place.
         let node = match self.node.clone() {
             Some(node) => node,
             None => self.join_queue()?,
@@ -164,7 +167,7 @@ impl ZooKeeper {
         Ok(Some(Grant { until: self.end(asked), fence: Some(stat.czxid as u64) }))
     }
 
-    /// Deletes this owner's node, if there is one. Whether it was there.
+    /// Deletes this owner's node, if there is one. Returns whether it existed.
     fn leave_queue(&mut self) -> Result<bool, Failed> {
         let Some(node) = self.node.clone() else { return Ok(false) };
         let mut sent = false;
@@ -180,7 +183,7 @@ impl ZooKeeper {
         Ok(left)
     }
 
-    /// When the session ends, if nothing is heard of it after a request that was sent at `asked`.
+    /// When the session expires, if the last request that the server received was sent at `asked`.
     fn end(&self, asked: Instant) -> Instant {
         end(asked, self.session.as_ref().map_or(Duration::ZERO, TreeClient::session_timeout))
     }
@@ -209,7 +212,7 @@ impl Backend for ZooKeeper {
         loop {
             match self.attempt(lease, deadline) {
                 Ok(grant) => return Ok(grant),
-                // A new session stands at the end of the line.
+                // A new session starts at the end of the queue.
                 Err(Failed::Expired) => self.session = None,
                 Err(Failed::Other(error)) => return Err(error),
             }
@@ -220,7 +223,7 @@ impl Backend for ZooKeeper {
         let Some(node) = self.node.clone() else { return Ok(None) };
         let asked = Instant::now();
         let there = self.ask(|session| {
-            // A server may have lost the others without knowing yet: the leader must answer.
+            // This server may be partitioned without knowing it yet, so the leader must answer.
             session.sync()?;
             session.exists(&node)
         });
@@ -249,12 +252,13 @@ impl Drop for ZooKeeper {
     }
 }
 
-/// The number that a server put behind a node's name.
+/// The sequence number at the end of a node's name.
 fn number(name: &str) -> u32 {
     name.rsplit('-').next().and_then(|digits| digits.parse().ok()).unwrap_or(u32::MAX)
 }
 
-/// A name as one part of a path: what has a meaning there, or can't be there, is written as `%2f`.
+/// Escapes a name as one component of a path. Special and forbidden characters are percent-encoded,
+/// such as `%2f`.
 fn escaped(name: &str) -> String {
     let plain = |c: char| !matches!(c, '/' | '%') && !c.is_control() && c < '\u{e000}';
     let dots = name.chars().all(|c| c == '.');

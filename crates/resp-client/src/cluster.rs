@@ -1,4 +1,4 @@
-//! The handle itself.
+//! The methods of the async client.
 
 use crate::command::Command;
 use crate::error::Error;
@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use wire::resp::Value;
 
-/// A bucket of a cluster, and the world around it. It is cheap to clone, and any number of tasks may
-/// call it at once, each on a connection of its own. Its reads are strong.
+/// An async client for one bucket of a cluster. It is cheap to clone, and any number of tasks may
+/// call it at once, each on its own connection. Its reads are strong.
 #[derive(Clone)]
 pub struct Cluster {
     pool: Arc<Pool>,
@@ -22,7 +22,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A handle in this world; it connects with its first call.
+    /// Creates a client that runs in `world`. It connects on its first call.
     ///
     /// # Panics
     ///
@@ -31,7 +31,8 @@ impl Cluster {
         Cluster { timeout: settings.timeout, pool: Arc::new(Pool::new(world, settings)) }
     }
 
-    /// A handle on the bucket of this name or number. It has connections of its own, so keep it.
+    /// Returns a client for the bucket with this name or number. It has its own connections, so
+    /// reuse it.
     #[must_use]
     pub fn bucket(&self, name: &str) -> Cluster {
         let (bucket, timeout) = (Some(name.to_owned()), self.timeout);
@@ -39,7 +40,7 @@ impl Cluster {
         Cluster::new(Arc::clone(&self.pool.world), settings)
     }
 
-    /// The same handle, whose calls may take so long.
+    /// Returns a client with the same connections and another timeout.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Cluster {
         Cluster { pool: Arc::clone(&self.pool), timeout }
@@ -50,33 +51,33 @@ impl Cluster {
         Ok(steps::string(&self.call(&Command::read(["GET"]).word(key)).await?))
     }
 
-    /// The strings of a range in order, each as it was at some moment of the call. All of one moment are
-    /// what [`Transaction::range`] reads.
+    /// The string keys of a range with their values, in order. Each is read at some moment during
+    /// the call. For a consistent snapshot, use [`Transaction::range`].
     pub async fn range(&self, range: &Range) -> Result<Vec<(Bytes, Bytes)>, Error> {
         self.transact(|transaction| transaction::unguarded(transaction, range)).await
     }
 
-    /// Watches keys. No change after this has returned is left out, so watch first and then read what
-    /// there is. The first changes may be older than that read.
+    /// Watches keys. Every change after this call returns is reported, so watch first and then read
+    /// the current state. The first changes may be older than that read.
     pub async fn watch(&self, keys: Watched) -> Result<Watch, Error> {
         Watch::begin(Arc::clone(&self.pool), self.timeout, keys).await
     }
 
-    /// Watches keys from the [version](Watch::version) on that an earlier watch had come to.
+    /// Watches keys after the [version](Watch::version) that an earlier watch has reached.
     pub fn watch_after(&self, keys: Watched, version: &str) -> Watch {
         Watch::after(Arc::clone(&self.pool), self.timeout, keys, version.to_owned())
     }
 
-    /// Carries out `work`: it reads, decides, and says what to write. The writes take effect together, and
-    /// only if nothing that was read has changed since. If something has, `work` runs again, until the
-    /// timeout; so it should do nothing else. A try that is going to be repeated may read things that were
-    /// never true together; what is returned, an error too, rests on reads that were.
+    /// Runs `work` as a transaction. Its writes commit atomically, and only if nothing that it read
+    /// has changed since. Otherwise `work` runs again, until the timeout, so it should have no
+    /// other side effects. An attempt that will be retried may see inconsistent reads, but the
+    /// returned value or error always comes from consistent ones.
     ///
     /// # Errors
     ///
-    /// What `work` returns; `CONFLICT` if others were faster all the time; [`Error::Unknown`] if nobody can
-    /// say whether the writes took effect, or will. Work that leaves a key by which it knows itself, and
-    /// reads that first, can then simply be run again.
+    /// The error that `work` returns, `CONFLICT` if the attempts conflicted until the timeout, or
+    /// [`Error::Unknown`] if it is unknown whether the writes were or will be committed. To make a
+    /// retry safe in that case, let `work` write a unique key, and check for that key first.
     pub async fn transact<T, F>(&self, work: impl FnMut(Transaction) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -84,7 +85,8 @@ impl Cluster {
         transaction::run(&self.pool, self.timeout, work).await
     }
 
-    /// Carries out any command (`LOCK.ACQUIRE`, `XADD`, `TIME`) but those that change their connection.
+    /// Executes any command, such as `LOCK.ACQUIRE`, `XADD` or `TIME`, except those that change the
+    /// state of their connection.
     pub async fn call(&self, command: &Command) -> Result<Value, Error> {
         command.check_shareable()?;
         self.pool.call(command, self.timeout).await
@@ -95,17 +97,18 @@ impl Cluster {
         self.pool.world.now()
     }
 
-    /// Ends after so long.
+    /// Sleeps for `time`.
     pub async fn sleep(&self, time: Duration) {
         self.pool.world.sleep(time).await;
     }
 
-    /// What `work` comes to within so long; after that it is dropped.
+    /// Runs `work` for at most `time`. If it has not finished by then, it is dropped and the result
+    /// is `None`.
     pub async fn within<T>(&self, time: Duration, work: impl Future<Output = T>) -> Option<T> {
         until(&*self.pool.world, self.now().saturating_add(time), work).await
     }
 
-    /// Runs `work` beside its caller.
+    /// Runs `work` as a concurrent task.
     pub fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,

@@ -4,7 +4,7 @@ use crate::error::Error;
 use bytes::Bytes;
 use handle::Word;
 
-/// Commands after which a connection is not what the next one to use it expects.
+/// Commands that change a connection's state, which would affect its next user.
 const OF_CONNECTIONS: &[&str] = &[
     "AUTH",
     "CLIENT",
@@ -37,7 +37,7 @@ pub struct Command {
     kind: Kind,
 }
 
-/// What a second sending would do.
+/// Whether a command may be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Read,
@@ -46,23 +46,23 @@ enum Kind {
 }
 
 impl Command {
-    /// Changes nothing, and so may be sent any number of times.
+    /// A command that changes nothing, and so may be retried freely.
     pub fn read<W: Word>(words: impl IntoIterator<Item = W>) -> Command {
         Command::of(Kind::Read, words)
     }
 
-    /// Changes something. Sent again only under a session's number.
+    /// A write. After an unknown outcome, it is retried only within a session.
     pub fn write<W: Word>(words: impl IntoIterator<Item = W>) -> Command {
         Command::of(Kind::Write, words)
     }
 
-    /// Changes something, but the caller takes responsibility for repeats: a `SET` by the only
-    /// writer of its key, say.
+    /// A write that the caller declares safe to repeat, such as a `SET` by the only writer of its
+    /// key.
     pub fn repeatable<W: Word>(words: impl IntoIterator<Item = W>) -> Command {
         Command::of(Kind::RepeatableWrite, words)
     }
 
-    /// The same with one more word.
+    /// Appends an argument.
     pub fn word(mut self, word: impl Word) -> Command {
         self.words.push(word.into_bytes());
         self
@@ -88,7 +88,7 @@ impl Command {
         self.words.first().is_some_and(is)
     }
 
-    /// Refuses what must not be said on a connection that others use afterwards.
+    /// Refuses a command that must not be sent on a pooled connection.
     pub(crate) fn check_shareable(&self) -> Result<(), Error> {
         match self.words.first() {
             None => Err(Error::refused("ERR a command without words: its name comes first")),

@@ -1,4 +1,4 @@
-//! What a caller may conclude when there is no answer.
+//! The errors of a call, and what a caller may conclude from each.
 
 use std::fmt;
 use wire::resp::Value;
@@ -14,24 +14,24 @@ pub struct Attempt {
     pub reason: String,
 }
 
-/// Why there is no answer. A variant exists where a caller would act differently.
+/// Why a call failed. A variant exists where a caller would act differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
     /// It did not happen; sending it again is safe.
     NotDone {
         /// What was tried, one entry per endpoint that failed.
         tried: Vec<Attempt>,
-        /// The time given to the call is over (otherwise every endpoint failed and the call was
-        /// not to be retried).
+        /// Whether the call timed out. Otherwise every endpoint failed, and the client gave up
+        /// early.
         timeout: bool,
     },
-    /// It may have happened. Look, or send it again within a session, under the same number.
+    /// It may have happened. Check its effect, or retry it within a session, under the same number.
     Unknown {
         /// The endpoint it was sent to.
         sent_to: String,
         /// Why its outcome is not known.
         reason: String,
-        /// What was tried besides.
+        /// The last failure of each endpoint.
         tried: Vec<Attempt>,
     },
     /// It cannot succeed as asked; nothing was changed.
@@ -41,7 +41,7 @@ pub enum Error {
         /// The rest of the text.
         message: String,
     },
-    /// The server wants another password, or any.
+    /// The login is missing or wrong, or the user lacks a permission.
     Denied {
         /// The endpoint that said so.
         endpoint: String,
@@ -77,7 +77,7 @@ fn write_tried(f: &mut fmt::Formatter<'_>, tried: &[Attempt]) -> fmt::Result {
 impl std::error::Error for Error {}
 
 impl Error {
-    /// A refusal in these words, the first of which is its code.
+    /// Creates a refusal from an error reply, whose first word is the code.
     pub fn refused(text: &str) -> Error {
         let (code, message) = split(text);
         Error::Refused { code: code.to_owned(), message: message.to_owned() }
@@ -104,7 +104,7 @@ impl Error {
 }
 
 impl Attempt {
-    /// One for each endpoint that has a failure in its place.
+    /// Pairs each endpoint with its failure, and leaves out those without one.
     pub fn all(endpoints: &[String], failures: &[Option<String>]) -> Vec<Attempt> {
         let pairs = endpoints.iter().cloned().zip(failures.iter().cloned());
         pairs.filter_map(|(endpoint, reason)| Some(Attempt { endpoint, reason: reason? })).collect()
@@ -120,12 +120,12 @@ pub enum Failure {
     NotDone,
     /// It may have done something.
     Open {
-        /// Where it went.
+        /// The endpoint that it was sent to.
         sent_to: String,
-        /// Why nobody knows.
+        /// Why the outcome is unknown.
         reason: String,
     },
-    /// No further attempt would do better.
+    /// Retrying would not help.
     Final(Error),
 }
 
@@ -147,9 +147,9 @@ impl Failure {
 pub enum Verdict {
     /// It did not happen.
     NotDone,
-    /// It may have.
+    /// It may have happened.
     Unknown,
-    /// This user may not.
+    /// The login or a permission is missing.
     Denied,
     /// It cannot succeed as asked.
     Refused,

@@ -1,4 +1,5 @@
-//! Connections to one bucket, each lent to one call at a time, and what a failure on one means.
+//! A pool of connections to one bucket, with failover and retries. Each connection serves one call
+//! at a time.
 
 use crate::command::Command;
 use crate::error::{Attempt, Error, ErrorReason, Failure, Verdict, verdict};
@@ -9,13 +10,13 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 use wire::resp::{Replies, Value};
 
-/// Connections that are kept while nobody needs them.
+/// The most idle connections that are kept.
 const IDLE_MAX: usize = 64;
 
 /// How a handle behaves.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// What each connection says first: `AUTH` and its words. Default: nothing.
+    /// The `AUTH` command that each connection sends first. Default: none.
     pub login: Option<Command>,
     /// The bucket's name or number. Default: none, which is database 0.
     pub bucket: Option<String>,
@@ -47,7 +48,7 @@ pub(crate) struct Pool {
 struct State {
     /// The endpoint in use, or to be tried next.
     at: usize,
-    /// To that endpoint. None waits for a reply or watches a key.
+    /// Idle connections to that endpoint. None of them awaits a reply or watches a key.
     idle: Vec<Conn>,
     /// The last failure of each endpoint.
     failures: Vec<Option<String>>,
@@ -69,7 +70,7 @@ impl Pool {
         Pool { world, settings, endpoints, state: Mutex::new(state) }
     }
 
-    /// For a call that begins now.
+    /// The retry schedule of a call that begins now.
     pub fn tries(&self, timeout: Duration) -> Tries<'_> {
         Tries::new(&*self.world, timeout)
     }
@@ -77,7 +78,7 @@ impl Pool {
     /// Sends `command` until it is answered, may not be sent again, or the time is over.
     pub async fn call(&self, command: &Command, timeout: Duration) -> Result<Value, Error> {
         let mut tries = self.tries(timeout);
-        // A later "not done" speaks only for its own attempt.
+        // A later "not done" applies only to its own attempt.
         let mut unknown = None;
         loop {
             match self.attempt(command, tries.deadline).await {
@@ -103,7 +104,7 @@ impl Pool {
         answers.pop().expect("one was asked")
     }
 
-    /// A connection that nobody else uses.
+    /// Takes an idle connection, or opens a new one.
     pub async fn lend(&self, deadline: Duration) -> Result<Conn, Failure> {
         let (endpoint, idle) = {
             let mut state = locked(&self.state);
@@ -117,7 +118,7 @@ impl Pool {
         }
     }
 
-    /// Keeps a connection that is as it was when it was lent.
+    /// Returns a connection to the pool. It must be in the state in which it was lent.
     pub fn take_back(&self, conn: Conn) {
         let mut state = locked(&self.state);
         if conn.endpoint == state.at && state.idle.len() < IDLE_MAX {
@@ -144,7 +145,7 @@ impl Pool {
         let (conn, answers) = greeted.map_err(|_| Failure::Unreachable)?;
         for failure in answers.into_iter().filter_map(Result::err) {
             match failure {
-                // Whoever knows a password may also ask a cluster that has none.
+                // A client with a password may also use a cluster that requires none.
                 Failure::Final(error)
                     if error.reason() == Some(ErrorReason::NoPasswordConfigured) => {}
                 Failure::Final(Error::Denied { .. }) => return Err(failure),
@@ -167,7 +168,7 @@ impl Pool {
         commands: &[Command],
         deadline: Duration,
     ) -> Result<(Conn, Vec<Result<Value, Failure>>), Failure> {
-        // What is sent too late could only end as unknown.
+        // A command that is sent after the deadline could only end as unknown.
         if self.world.now() >= deadline {
             return Err(Failure::NotDone);
         }
@@ -190,14 +191,14 @@ impl Pool {
 
     fn classify(&self, endpoint: usize, reply: Value) -> Result<Value, Failure> {
         let Value::Error(text) = reply else { return Ok(reply) };
-        // This node may be cut off, or stopping, while another is not.
+        // This node may be partitioned or stopping, while another is not.
         if matches!(verdict(&text), Verdict::NotDone | Verdict::Unknown) {
             self.fail_over(endpoint, &text);
         }
         Err(Failure::of(&self.endpoints[endpoint], &text))
     }
 
-    /// Remembers why an endpoint failed, and turns to the next unless another call has.
+    /// Records why an endpoint failed, and moves to the next one unless another call already has.
     fn fail_over(&self, endpoint: usize, reason: &str) {
         let mut state = locked(&self.state);
         state.failures[endpoint] = Some(reason.to_owned());
@@ -207,7 +208,7 @@ impl Pool {
         }
     }
 
-    /// Where a connection leads.
+    /// The endpoint of a connection.
     pub fn endpoint_of(&self, conn: &Conn) -> &str {
         &self.endpoints[conn.endpoint]
     }
@@ -219,7 +220,7 @@ impl Pool {
 }
 
 impl Conn {
-    /// Nothing was asked, so whatever there is to be heard is its end.
+    /// No reply is pending, so anything readable means that the connection has closed.
     fn is_open(&mut self) -> bool {
         self.line.poll_receive(&mut Context::from_waker(Waker::noop())).is_pending()
     }

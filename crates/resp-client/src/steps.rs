@@ -1,7 +1,7 @@
-//! The commands that a transaction's reads and its end are made of.
+//! The commands with which a transaction reads and commits.
 //!
-//! They are written over [`Ask`], so that the handle and the SDK's blocking client say the same. Layers
-//! have no use for this module.
+//! They are generic over [`Ask`], so that the async and the blocking client send the same commands.
+//! Programs do not need this module.
 
 use crate::command::Command;
 use crate::error::{Error, Failure};
@@ -17,7 +17,7 @@ const KEYS_AT_ONCE: usize = 1_000;
 /// Each command's answer, or its refusal.
 pub type Answers = Vec<Result<Value, Error>>;
 
-/// Keys with their values; none for one that is not there.
+/// Keys with their values. `None` means that the key does not exist.
 pub type Values = BTreeMap<Bytes, Option<Bytes>>;
 
 /// One try of a transaction, on one connection.
@@ -26,7 +26,8 @@ pub trait Ask {
     fn ask(&mut self, commands: &[Command]) -> impl Future<Output = Result<Answers, Error>> + Send;
     /// What [`get`] has found so far.
     fn known(&mut self) -> &mut Values;
-    /// Something changed while it was read, so the try must start over; what its work is told.
+    /// Marks the attempt for a retry because a key changed while it was read. Returns the error for
+    /// the transaction's closure.
     fn overtaken(&mut self) -> Error;
 }
 
@@ -35,7 +36,8 @@ pub trait Ask {
 pub enum End {
     /// Its writes took effect.
     Done,
-    /// They did, but for one that was refused, as in every transaction of Redis.
+    /// Its writes took effect, except for one that failed. As in Redis, that does not undo the
+    /// others.
     Partly(Error),
     /// Something that it read has changed; nothing was written.
     Conflict,
@@ -43,8 +45,9 @@ pub enum End {
 
 /// A key's value, on which the transaction depends from now on.
 ///
-/// To WATCH a key that was made and is gone again has not changed, so a value that is read after it may
-/// be one that the transaction does not depend on. The same version before and after it rules that out.
+/// For `WATCH`, a key that was created and deleted again has not changed. So a value that is read
+/// after `WATCH` might not be protected by it. Reading the same version before and after `WATCH`
+/// rules that out.
 pub async fn get(on: &mut impl Ask, key: Bytes) -> Result<Option<Bytes>, Error> {
     if let Some(value) = on.known().get(&key) {
         return Ok(value.clone());
@@ -54,7 +57,7 @@ pub async fn get(on: &mut impl Ask, key: Bytes) -> Result<Option<Bytes>, Error> 
     let value = match &answers[..] {
         [Ok(before), Ok(_), Ok(after)] if before != after => return Err(on.overtaken()),
         [Ok(_), Ok(_), Ok(after)] => after.items().and_then(<[Value]>::last).and_then(string),
-        // Rules may allow a user GET alone. Whatever else is wrong, this is refused for it too.
+        // The user may be allowed only `GET`. Any other error will recur here.
         _ => string(&last(on, &["WATCH", "GET"].map(of_key)).await?),
     };
     on.known().insert(key, value.clone());
@@ -87,8 +90,8 @@ pub async fn range(
     Ok(range.select(all.into_iter()))
 }
 
-/// The keys of any type that begin so, in order. The transaction depends on them, and on there being no
-/// others.
+/// The keys of any type with this prefix, in order. The transaction depends on them, and on there
+/// being no others.
 pub async fn keys(on: &mut impl Ask, prefix: Bytes) -> Result<Vec<Bytes>, Error> {
     let names = sorted(&last(on, &[guard(&prefix), walk(&prefix)]).await?);
     let mut keys = Vec::with_capacity(names.len());
@@ -98,7 +101,7 @@ pub async fn keys(on: &mut impl Ask, prefix: Bytes) -> Result<Vec<Bytes>, Error>
             keys.extend_from_slice(some);
             continue;
         }
-        // KEYS may name one for a moment that has ended.
+        // `KEYS` may briefly list a key that has expired.
         let each: Vec<Command> = some.chunks(1).map(|key| of_keys("EXISTS", key)).collect();
         for (key, there) in some.iter().zip(on.ask(&each).await?) {
             if there? == Value::Integer(1) {
@@ -114,7 +117,7 @@ pub async fn last(on: &mut impl Ask, commands: &[Command]) -> Result<Value, Erro
     on.ask(commands).await?.into_iter().try_fold(Value::Null, |_, answer| answer)
 }
 
-/// The answers to reads; none if one of them got none, which changed nothing.
+/// The replies to reads, or `None` if any reply is missing. The reads can then safely be retried.
 pub fn answers(attempts: Vec<Result<Value, Failure>>) -> Option<Answers> {
     let answer = |attempt| match attempt {
         Ok(value) => Some(Ok(value)),
@@ -124,7 +127,7 @@ pub fn answers(attempts: Vec<Result<Value, Failure>>) -> Option<Answers> {
     attempts.into_iter().map(answer).collect()
 }
 
-/// What the answers to MULTI, the writes and EXEC come to.
+/// The outcome of a commit, from the replies to `MULTI`, the writes and `EXEC`.
 pub fn end(mut answers: Vec<Result<Value, Failure>>) -> Result<End, Failure> {
     match answers.pop().expect("EXEC was asked") {
         Ok(Value::Null) => Ok(End::Conflict),
@@ -136,7 +139,7 @@ pub fn end(mut answers: Vec<Result<Value, Failure>>) -> Result<End, Failure> {
             Ok(refused.map_or(End::Done, End::Partly))
         }
         Ok(other) => Err(Failure::Final(Error::unexpected(&other, "EXEC"))),
-        // One that was not queued is why the whole was refused.
+        // If a command was not queued, its error explains why `EXEC` failed.
         Err(whole @ Failure::Final(_)) => {
             Err(answers.into_iter().find_map(Result::err).unwrap_or(whole))
         }
@@ -144,7 +147,7 @@ pub fn end(mut answers: Vec<Result<Value, Failure>>) -> Result<End, Failure> {
     }
 }
 
-/// The error of a transaction whose time went by in conflicts.
+/// The error of a transaction that conflicted until its timeout.
 pub fn conflict() -> Error {
     Error::refused("CONFLICT others changed what it had read, each time")
 }
@@ -167,7 +170,7 @@ async fn page(
         let next = next.bytes().and_then(|next| next.strip_prefix(b"["));
         return Ok((sorted(names), next.map(Bytes::copy_from_slice)));
     }
-    // The keys of this bucket lie in no order.
+    // This bucket is not ordered.
     let mut names = sorted(&last(on, &[walk(prefix)]).await?);
     names.retain(|name| keys.contains(name));
     Ok((names, None))
@@ -179,7 +182,7 @@ async fn strings(
     keys: &[Bytes],
     guarded: bool,
 ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-    // The range does not change when a key's time is up; its own version does.
+    // An expiry does not change the guarded range, but it does change the key's own version.
     let watch = guarded.then(|| of_keys("WATCH", keys));
     let commands: Vec<Command> = watch.into_iter().chain([of_keys("MGET", keys)]).collect();
     let values = last(on, &commands).await?;
@@ -209,7 +212,7 @@ pub(crate) fn guard(prefix: &Bytes) -> Command {
     Command::read(["UNDERPIN.GUARD"]).word(prefix)
 }
 
-/// Asks for all keys that begin with `prefix`, whatever is in it.
+/// The `KEYS` command for a prefix, with its glob characters escaped.
 fn walk(prefix: &[u8]) -> Command {
     let mut pattern = Vec::with_capacity(prefix.len() + 1);
     for byte in prefix {

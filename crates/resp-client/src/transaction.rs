@@ -1,7 +1,7 @@
-//! Reads, and writes that take effect together if nothing that was read has changed.
+//! Optimistic transactions: their writes commit atomically if nothing that they read has changed.
 //!
-//! A try has a connection to itself, since the node remembers there what was read. Its work owns it,
-//! which lets that be any `async move` block, and hands it back by dropping it.
+//! Each attempt has its own connection, since the node tracks reads by connection. The closure owns
+//! the [`Transaction`], so it can be any `async move` block, and returns it by dropping it.
 
 use crate::command::Command;
 use crate::error::{Error, Failure};
@@ -14,9 +14,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wire::resp::Value;
 
-/// One try of a [transaction](crate::Cluster::transact): what it reads, and what it is going to write.
+/// One attempt at a [transaction](crate::Cluster::transact). It performs reads, and collects the
+/// writes to commit.
 pub struct Transaction {
-    /// There until this is dropped.
+    /// It is `Some` until this is dropped.
     state: Option<Try>,
     back: Arc<Mutex<Option<Try>>>,
 }
@@ -26,7 +27,7 @@ struct Try {
     deadline: Duration,
     link: Link,
     known: Values,
-    /// What `set` and `delete` will have made of keys.
+    /// The values that `set` and `delete` have given to keys.
     written: Values,
     writes: Vec<Command>,
     /// `LOCK.FENCED name fence`.
@@ -37,11 +38,11 @@ enum Link {
     /// Nothing was read yet.
     Unused,
     Open(Conn),
-    /// With the connection went what was read on it.
+    /// The connection is lost, and with it the node's record of the reads.
     Lost,
     /// Something changed while it was read.
     Overtaken,
-    /// The node would not remember what was read, and no other try would do better.
+    /// The node refused to track the reads, and retrying would not help.
     Refused(Error),
 }
 
@@ -55,14 +56,15 @@ impl Transaction {
         }
     }
 
-    /// The same of the strings in a range, in order. Every key that begins as both ends of the range do
-    /// counts as read, also one that is yet to be made.
+    /// The string keys of a range with their values, in order, including this transaction's own
+    /// `set` and `delete`. Every key with the common prefix of the range's two ends counts as read,
+    /// even one that does not exist yet.
     pub async fn range(&mut self, range: &Range) -> Result<Vec<(Bytes, Bytes)>, Error> {
         let state = self.state();
         let own = state.written.range(range.keys().start.clone()..);
         let own = own.take_while(|(key, _)| range.keys().contains(key));
         let own: Values = own.map(|(key, value)| (key.clone(), value.clone())).collect();
-        // Each of its own may take one away.
+        // Each of its own writes may delete one of the keys, so read that many more.
         let wider = range.clone().limit(range.entries_max().saturating_add(own.len()));
         let mut all = BTreeMap::from_iter(steps::range(state, &wider, true).await?);
         for (key, value) in own {
@@ -74,9 +76,9 @@ impl Transaction {
         Ok(range.select(all.into_iter()))
     }
 
-    /// The answer of any command that reads this one key (`HGETALL`, `LRANGE`), without this transaction's
-    /// own writes. Every key that begins like it counts as read: only so is a list noticed that is made
-    /// and emptied meanwhile.
+    /// Runs any command that reads only this key, such as `HGETALL` or `LRANGE`. It does not see
+    /// this transaction's own writes. Every key that has this key as a prefix counts as read, since
+    /// only that detects a list which is created and emptied before the commit.
     pub async fn read(&mut self, key: impl Word, command: &Command) -> Result<Value, Error> {
         command.check_shareable()?;
         if command.is_write() {
@@ -89,29 +91,29 @@ impl Transaction {
         steps::last(self.state(), &commands).await
     }
 
-    /// The key is to have this value.
+    /// Sets the key at the commit.
     pub fn set(&mut self, key: impl Word, value: impl Word) {
         let (key, value) = (key.into_bytes(), value.into_bytes());
         self.write(Command::write(["SET"]).word(key.clone()).word(value.clone()));
         self.state().written.insert(key, Some(value));
     }
 
-    /// The key is to go.
+    /// Deletes the key at the commit.
     pub fn delete(&mut self, key: impl Word) {
         let key = key.into_bytes();
         self.write(Command::write(["DEL"]).word(key.clone()));
         self.state().written.insert(key, None);
     }
 
-    /// Any other write, which this transaction's reads do not see. If it is refused when its turn comes
-    /// (`INCR` of a list) the others take effect all the same, as in Redis. That is neither done nor not
-    /// done, and is reported as [`Error::Unknown`].
+    /// Queues any other write, which this transaction's reads do not see. If it fails during the
+    /// commit, as `INCR` of a list does, the other writes still take effect, as in Redis. That
+    /// partial outcome is reported as [`Error::Unknown`].
     pub fn write(&mut self, command: Command) {
         self.state().writes.push(command);
     }
 
-    /// The transaction takes place only while this lock is held under this fence, and is refused as
-    /// `FENCED` otherwise. It has one fence, the last that was named.
+    /// Commits the transaction only while this lock is held with this fencing token, and fails with
+    /// `FENCED` otherwise. A later call replaces an earlier one.
     pub fn fenced(&mut self, lock: impl Word, fence: u64) {
         self.state().fence =
             Some(Command::read(["LOCK.FENCED"]).word(lock).word(fence.to_string()));
@@ -128,7 +130,7 @@ impl Drop for Transaction {
     }
 }
 
-/// Tries `work` until it takes effect, can't, or the time is over.
+/// Runs `work` until it commits, fails for good, or times out.
 pub(crate) async fn run<T, F>(
     pool: &Arc<Pool>,
     timeout: Duration,
@@ -147,7 +149,8 @@ where
                 "ERR a transaction outlived its work: drop it before that ends",
             ));
         };
-        // An error may rest on reads that were never true together, so it counts only if they hold.
+        // An error may come from inconsistent reads, so it is returned only after the reads are
+        // validated.
         if result.is_err() {
             state.writes.clear();
         }
@@ -168,7 +171,7 @@ where
     }
 }
 
-/// Reads a range on which nothing depends.
+/// Reads a range without tracking it for conflicts.
 pub(crate) async fn unguarded(
     mut transaction: Transaction,
     range: &Range,
@@ -206,7 +209,7 @@ impl Try {
         }
     }
 
-    /// Whether it took effect; if not, something that it read has changed.
+    /// Commits, and returns `false` if something that it read has changed.
     async fn commit(mut self) -> Result<bool, Failure> {
         match self.link {
             Link::Unused if self.writes.is_empty() && self.fence.is_none() => return Ok(true),
@@ -237,7 +240,8 @@ impl Try {
         }
     }
 
-    /// EXEC answers a lost lock as it does a conflict, but no further try would do better.
+    /// `EXEC` reports a lost lock like a conflict. This tells them apart, since retrying would not
+    /// help.
     async fn check_fence(&mut self) -> Result<(), Failure> {
         let Some(fence) = self.fence.take() else { return Ok(()) };
         let left = self.deadline.saturating_sub(self.pool.world.now());
@@ -247,7 +251,7 @@ impl Try {
         }
     }
 
-    /// What the work is told when it starts over in any case.
+    /// The error that the closure gets once this attempt is certain to be retried.
     fn stopped(&self) -> Error {
         Error::NotDone { tried: self.pool.tried(), timeout: false }
     }

@@ -17,22 +17,22 @@ pub struct Watched {
     name: Bytes,
 }
 
-/// Tells what changes among some keys: each change once and in order, also after a node has died. A node
-/// tells what it has applied, so one that is cut off from the others is late.
+/// Reports the changes of some keys, each once and in order, even if a node fails. A node reports
+/// what it has applied, so a partitioned node reports changes late.
 pub struct Watch {
     pool: Arc<Pool>,
-    /// How long an answer may take that is due.
+    /// How long a reply may take, beyond the requested wait.
     timeout: Duration,
     keys: Watched,
     version: String,
 }
 
-/// What a watcher is told.
+/// The result of one wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
     /// The changes, oldest first.
     pub changes: Vec<Change>,
-    /// Others came before them that are not known any more: read what there is.
+    /// Earlier changes are no longer available, so read the current state again.
     pub missed: bool,
 }
 
@@ -41,15 +41,15 @@ pub struct Seen {
 pub struct Change {
     /// The key.
     pub key: Bytes,
-    /// The version that this made.
+    /// The version of this change.
     pub version: String,
-    /// What it is now; none if it was deleted, or is of another type than a string.
+    /// The new value; `None` if the key was deleted, or is not a string.
     pub value: Option<Bytes>,
     /// Its type, as `TYPE` says; `none` if it was deleted.
     pub kind: String,
 }
 
-/// How long one request waits: dead connections are noticed after so long.
+/// The longest wait of one request, which bounds the time to notice a dead connection.
 pub const ROUND: Duration = Duration::from_secs(20);
 
 impl Watched {
@@ -58,12 +58,13 @@ impl Watched {
         Watched { kind: "KEY", name: name.into_bytes() }
     }
 
-    /// All keys that begin so.
+    /// All keys with this prefix.
     pub fn prefix(prefix: impl Word) -> Watched {
         Watched { kind: "PREFIX", name: prefix.into_bytes() }
     }
 
-    /// Asks for their changes after a version, or from now on, and waits so long for the first.
+    /// The command that asks for their changes after a version, or from now on. It waits up to
+    /// `wait` for the first.
     pub fn command(&self, after: Option<&str>, wait: Duration) -> Command {
         let mut command = Command::read(["UNDERPIN.WATCH", self.kind]).word(self.name.clone());
         if let Some(version) = after {
@@ -74,7 +75,7 @@ impl Watched {
 }
 
 impl Seen {
-    /// What the answer to [`Watched::command`] says, after the version to go on from.
+    /// Parses the reply to [`Watched::command`] into the version to continue from, and the changes.
     pub fn of(answer: &Value) -> Result<(String, Seen), Error> {
         read(answer).ok_or_else(|| Error::unexpected(answer, "a watcher"))
     }
@@ -100,13 +101,13 @@ impl Watch {
         Watch { pool, timeout, keys, version }
     }
 
-    /// The version that it has come to.
+    /// The version that it has reached.
     pub fn version(&self) -> &str {
         &self.version
     }
 
-    /// The next changes: as soon as there are some, or none after so long. Neither an error nor a dropped
-    /// future loses any.
+    /// Returns the next changes as soon as there are any, or no changes after `most`. No change is
+    /// lost on an error, or if the future is dropped.
     pub async fn wait(&mut self, most: Duration) -> Result<Seen, Error> {
         let end = self.pool.world.now().saturating_add(most);
         loop {

@@ -1,17 +1,17 @@
-//! What one client has seen, handed to another.
+//! Session tokens, which let one client read at least what another has seen.
 
 use super::Client;
 use resp_client::{Command, Error};
 
 impl Client {
-    /// What this client has seen, as a word for another one to [follow](Client::follow): in a message, a
-    /// cookie, a header.
+    /// Returns a token for what this client has seen. Pass it in a message, cookie or header to
+    /// another client, which can [follow](Client::follow) it.
     pub fn token(&mut self) -> Result<String, Error> {
         self.call_for_token(&Command::read(["UNDERPIN.TOKEN"]))
     }
 
-    /// From now on this client's reads see what the giver of the token had seen, at [`crate::Level::Session`] and
-    /// all levels above.
+    /// Makes this client's later reads see everything that the token's client had seen. This holds
+    /// at [`crate::Level::Session`] and all stronger levels.
     pub fn follow(&mut self, token: &str) -> Result<(), Error> {
         self.call_for_token(&Command::read(["UNDERPIN.TOKEN", token])).map(drop)
     }

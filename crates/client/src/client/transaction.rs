@@ -1,4 +1,4 @@
-//! Reads, and writes that take effect together if nothing that was read has changed.
+//! Optimistic transactions: their writes commit atomically if nothing that they read has changed.
 
 use super::Client;
 use base::Backoff;
@@ -11,7 +11,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use wire::resp::Value;
 
-/// One try of a [transaction](Client::transact): what it reads, and what it is going to write.
+/// One attempt at a [transaction](Client::transact). It performs reads, and collects the writes to
+/// commit.
 #[derive(Debug)]
 pub struct Transaction<'a> {
     client: &'a mut Client,
@@ -19,7 +20,7 @@ pub struct Transaction<'a> {
     /// Something was read, on the connection in use.
     begun: bool,
     writes: Vec<Command>,
-    /// The connection broke, or the cluster was busy: all of it starts over.
+    /// The connection broke, or the cluster was busy: the transaction must start again.
     interrupted: bool,
     /// Something changed while it was read, which interrupts it too.
     overtaken: bool,
@@ -30,9 +31,9 @@ pub struct Transaction<'a> {
 const BACKOFF: Backoff = Backoff::new(Duration::from_micros(500), Duration::from_millis(50));
 
 impl Client {
-    /// Carries out `work`: it reads, decides, and says what to write. The writes take effect together, and
-    /// only if nothing that was read has changed since. If something has, `work` runs again, until the
-    /// client's timeout; so it should do nothing else.
+    /// Runs `work` as a transaction. Its writes commit atomically, and only if nothing that it read
+    /// has changed since. Otherwise `work` runs again, until the client's timeout, so it should
+    /// have no other side effects.
     ///
     /// ```no_run
     /// use underpin_client::{Client, Command, Error, Options};
@@ -57,8 +58,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// What `work` returns; `CONFLICT` if others were faster all the time; [`Error::Unknown`] if nobody can
-    /// say whether the writes took effect, as everywhere.
+    /// The error that `work` returns, `CONFLICT` if the attempts conflicted until the timeout, or
+    /// [`Error::Unknown`] if it is unknown whether the writes were committed.
     pub fn transact<T>(
         &mut self,
         mut work: impl FnMut(&mut Transaction<'_>) -> Result<T, Error>,
@@ -116,30 +117,31 @@ impl Transaction<'_> {
         at_once(steps::get(self, key.into_bytes()))
     }
 
-    /// The answer of any command that reads this one key: `HGETALL`, `LRANGE`, `ZSCORE`. As to WATCH, a
-    /// key that is made and gone again before the transaction takes place has not changed.
+    /// Runs any command that reads only this key, such as `HGETALL`, `LRANGE` or `ZSCORE`. As with
+    /// `WATCH`, a key that is created and deleted again before the commit does not count as
+    /// changed.
     pub fn read(&mut self, key: impl Word, command: &Command) -> Result<Value, Error> {
         let watch = Command::read([Bytes::from_static(b"WATCH"), key.into_bytes()]);
         at_once(steps::last(self, &[watch, command.clone()]))
     }
 
-    /// All keys that begin with this, in order. One that is made, written or deleted before the
-    /// transaction takes place counts as a change of what was read, and so does one that ends.
+    /// All keys with this prefix, in order. The transaction conflicts if such a key is created,
+    /// written or deleted, or expires, before the commit.
     pub fn keys(&mut self, prefix: impl Word) -> Result<Vec<Bytes>, Error> {
         at_once(steps::keys(self, prefix.into_bytes()))
     }
 
-    /// The same with their values; keys that are no strings are left out.
+    /// Like [`Transaction::keys`], with the values. Keys that are not strings are left out.
     pub fn range(&mut self, prefix: impl Word) -> Result<Vec<(Bytes, Bytes)>, Error> {
         at_once(steps::range(self, &Range::prefix(prefix), true))
     }
 
-    /// To be carried out with the others, if nothing that was read has changed.
+    /// Queues a write for the commit.
     pub fn write(&mut self, command: Command) {
         self.writes.push(command);
     }
 
-    /// What `work` is told when it starts over in any case.
+    /// The error that `work` gets once this attempt is certain to be retried.
     fn stopped(&self) -> Error {
         Error::NotDone { tried: self.client.tried(), timeout: false }
     }
@@ -158,7 +160,7 @@ impl Transaction<'_> {
         steps::end(self.client.attempt_all(&commands, &none, self.deadline))
     }
 
-    /// The connection forgets what was read.
+    /// Ends the connection's watches.
     fn unwatch(&mut self) {
         if self.begun && self.client.connection.is_some() {
             drop(self.client.attempt_all(
@@ -171,7 +173,7 @@ impl Transaction<'_> {
 }
 
 impl Ask for Transaction<'_> {
-    /// Asks on the connection that the transaction began on.
+    /// Sends commands on the connection on which the transaction began.
     async fn ask(&mut self, commands: &[Command]) -> Result<Answers, Error> {
         if self.interrupted || self.begun && self.client.connection.is_none() {
             self.interrupted = true;
@@ -194,7 +196,7 @@ impl Ask for Transaction<'_> {
     }
 }
 
-/// What a step comes to. Here it blocks where it asks, so it never has to be woken.
+/// Runs a step to completion. This client's requests block, so the future is never pending.
 fn at_once<T>(step: impl Future<Output = T>) -> T {
     match std::pin::pin!(step).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,

@@ -1,19 +1,19 @@
-//! What a copy of a whole tree needs besides: nodes exactly as they are.
+//! The requests that copy a tree exactly, including null data and the lifetimes of nodes.
 
 use super::{Acl, Stat, TreeClient, TreeError, read_stat, write_acls};
 use wire::zookeeper::jute::Malformed;
 use wire::zookeeper::op;
 
-/// What ends a node.
+/// When a node is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifetime {
-    /// Only a client's request.
+    /// Only when a client deletes it.
     Persistent,
-    /// The end of its session.
+    /// When its session ends.
     Ephemeral,
-    /// The loss of its last child.
+    /// When its last child has been deleted.
     Container,
-    /// This many milliseconds without a change, if it has no children.
+    /// After this many milliseconds without a change, if it has no children.
     Ttl(i64),
 }
 
@@ -30,8 +30,8 @@ impl TreeClient {
         })
     }
 
-    /// What ends a node. Only Underpin knows this request; others refuse it with
-    /// [`UNIMPLEMENTED`](super::code::UNIMPLEMENTED) and end the connection.
+    /// Returns a node's lifetime. Only Underpin supports this. Other servers refuse it with
+    /// [`UNIMPLEMENTED`](super::code::UNIMPLEMENTED) and close the connection.
     pub fn lifetime(&mut self, path: &str) -> Result<Lifetime, TreeError> {
         let read = |from: &mut super::Reader| match (from.int()?, from.long()?) {
             (0, _) => Ok(Lifetime::Persistent),
@@ -70,7 +70,8 @@ impl TreeClient {
         )
     }
 
-    /// Creates a node that stays, or sets the data of the one that is there. Whether it was new.
+    /// Creates a persistent node, or sets the data of an existing one. Returns whether it was
+    /// created.
     pub fn write(
         &mut self,
         path: &str,
@@ -80,7 +81,7 @@ impl TreeClient {
         self.write_as(path, data, acls, Lifetime::Persistent)
     }
 
-    /// The same for any kind of node. One that is there keeps its kind.
+    /// Like [`TreeClient::write`], with any lifetime. An existing node keeps its lifetime.
     pub fn write_as(
         &mut self,
         path: &str,

@@ -1,7 +1,7 @@
-//! Sessions that outlive their connection, for those who have ephemeral nodes.
+//! Sessions that outlive their connection, for clients with ephemeral nodes.
 //!
-//! A session ends when its servers hear nothing of it for its timeout; a connection may end at any time.
-//! So a lost connection loses nothing yet: [`TreeClient::resume`] says whether the session is still there.
+//! A session expires only when the servers have not heard from it for its timeout. After a lost
+//! connection, [`TreeClient::resume`] reconnects and reports whether the session still exists.
 
 use super::{Event, TIMEOUT, TreeClient, TreeError, malformed, read_stat};
 use crate::tree::{Stat, code};
@@ -23,7 +23,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// One that is wanted.
+    /// A session that has yet to be requested.
     pub fn new(endpoints: &[String], timeout: Duration) -> Session {
         Session { endpoints: endpoints.to_vec(), id: 0, password: vec![0; 16], timeout }
     }
@@ -31,15 +31,16 @@ impl Session {
 
 /// Why an endpoint gave no connection to a session.
 enum Failed {
-    /// There is no such session any more.
+    /// The session has expired.
     Expired,
-    /// Another endpoint may.
+    /// This endpoint failed, but another may succeed.
     Here(String),
 }
 
 impl TreeClient {
-    /// A session that lasts for about `lasting` without being heard of (the server has the last word, see
-    /// [`TreeClient::session_timeout`]), so that a request has time to fail and to be sent again.
+    /// Opens a session with a timeout of about `lasting`; the server decides the actual
+    /// [`TreeClient::session_timeout`]. Requests time out after a third of that, which leaves time
+    /// to retry them.
     pub fn open_session(endpoints: &[String], lasting: Duration) -> Result<TreeClient, TreeError> {
         let mut client = TreeClient::join(&Session::new(endpoints, lasting), lasting / 3)?;
         client.timeout = client.session.timeout / 3;
@@ -54,13 +55,13 @@ impl TreeClient {
         })
     }
 
-    /// For how long the session lasts after it was last heard of.
+    /// How long the session lasts after the server has last heard from it.
     pub fn session_timeout(&self) -> Duration {
         self.session.timeout
     }
 
-    /// Comes back to the session after a lost connection: `false` if it has ended, and its nodes with it.
-    /// Watches are gone with the connection.
+    /// Reconnects to the session after a lost connection. Returns `false` if it has expired, which
+    /// has deleted its ephemeral nodes. Watches do not survive a lost connection.
     pub fn resume(&mut self) -> Result<bool, TreeError> {
         match TreeClient::join(&self.session, self.timeout) {
             Ok(client) => {
@@ -72,7 +73,7 @@ impl TreeClient {
         }
     }
 
-    /// Connects to the first endpoint that knows the session, or gives one.
+    /// Connects to the first endpoint that resumes the session, or grants a new one.
     pub(super) fn join(session: &Session, patience: Duration) -> Result<TreeClient, TreeError> {
         let mut tried = Vec::new();
         for endpoint in &session.endpoints {
@@ -85,7 +86,7 @@ impl TreeClient {
         Err(TreeError::Unreachable(tried))
     }
 
-    /// A node's stat, if there is such a node; its next change, or its creation, is told as an event.
+    /// Like [`TreeClient::exists`], and sets a watch for the node's creation or next change.
     pub fn exists_watched(&mut self, path: &str) -> Result<Option<Stat>, TreeError> {
         let write = |frame: &mut Writer| {
             frame.string(path);
@@ -98,7 +99,7 @@ impl TreeClient {
         }
     }
 
-    /// The next thing that a watch sees within `limit`. The session is kept meanwhile.
+    /// Waits up to `limit` for the next watch event, and keeps the session alive meanwhile.
     pub fn event_within(&mut self, limit: Duration) -> Result<Option<Event>, TreeError> {
         let mut heard = Instant::now();
         let end = heard + limit;
@@ -115,7 +116,7 @@ impl TreeClient {
                     heard = Instant::now();
                     self.dispatch(frame).map_err(malformed)?;
                 }
-                // Pings are answered, unless there is nobody any more.
+                // A live server answers pings, so a long silence means that the connection is lost.
                 None if heard.elapsed() < self.timeout => self.ping()?,
                 None => return Err(TreeError::Lost(TIMEOUT.into())),
             }

@@ -1,4 +1,4 @@
-//! MariaDB, and MySQL by the same words.
+//! MariaDB and MySQL, which take the same statements.
 
 use super::{Answer, Database, Failure, Statements, tls};
 use crate::Error;
@@ -13,7 +13,7 @@ pub struct MariaDb {
     connection: Option<Conn>,
 }
 
-/// No connection and no answer takes longer.
+/// The timeout for connecting, and for each read and write.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MariaDb {
@@ -45,7 +45,7 @@ impl MariaDb {
         };
         let values = values.iter().map(Value::from).collect();
         let mut result = connection.exec_iter(statement, Params::Positional(values))?;
-        // It is forgotten with the last row.
+        // This count is no longer available after the last row.
         let changed = result.affected_rows();
         let mut rows = Vec::new();
         for row in result.by_ref() {
@@ -63,7 +63,7 @@ impl Database for MariaDb {
                  fence BIGINT NOT NULL)",
         line: "SELECT GET_LOCK(CONCAT('underpin:', SHA1(?)), ? / 1000)",
         unline: "SELECT RELEASE_LOCK(CONCAT('underpin:', SHA1(?)))",
-        // Assignments see those before them, so the end of the lease comes last.
+        // Each assignment sees the earlier ones, so `expires` is set last.
         take: "INSERT INTO underpin_locks (name, owner, entries, expires, fence) \
                VALUES (?, ?, 1, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND, 1) \
                ON DUPLICATE KEY UPDATE \
@@ -93,7 +93,7 @@ impl Database for MariaDb {
     }
 }
 
-/// Answers to prepared statements have types; here all are texts.
+/// Converts a typed value of a prepared statement's result to text.
 fn text(value: Value) -> String {
     match value {
         Value::NULL => String::new(),
@@ -104,12 +104,12 @@ fn text(value: Value) -> String {
     }
 }
 
-/// The numbers are MariaDB's and MySQL's.
+/// Classifies an error by the codes of MariaDB and MySQL.
 fn failure(error: &mysql::Error) -> Failure {
     match error {
         mysql::Error::MySqlError(said) => match said.code {
             1146 => Failure::Missing,
-            // Waited for a row too long; deadlock; the same for an advisory lock.
+            // Lock wait timeout; deadlock; deadlock of advisory locks.
             1205 | 1213 | 3058 => Failure::Busy,
             // Too many connections; shutting down; killed.
             1040 | 1053 | 1077 | 1927 => Failure::Lost(said.to_string()),

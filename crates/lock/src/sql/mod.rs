@@ -1,5 +1,5 @@
-//! A lock in a database: a row under a unique index, with its owner, how often that has it, and when the
-//! lease ends.
+//! A lock in a SQL database: a row under a unique index, with the owner, its count of acquisitions,
+//! and the lease's expiry.
 //!
 //! ```text
 //! name     owner      entries  expires                     fence
@@ -9,12 +9,12 @@
 //! The database's clock decides, so clients need not agree on the time. The table `underpin_locks` is made
 //! when it is missing. A lock that was released keeps its row, so that its next fence is a higher one.
 //!
-//! Who waits stands in line for one of the database's own advisory locks, which the owner keeps as long as
-//! its connection lasts: nobody asks again and again. That line is for comfort only; the row says who has
-//! the lock. If an owner stands still, or its connection breaks, the next one takes the row over when the
-//! lease is over.
+//! Waiters queue for an advisory lock of the database, which the owner holds for as long as its
+//! connection lasts, so they need not poll. That queue is only an optimisation, and the row decides
+//! who has the lock. If the owner pauses or loses its connection, the next waiter takes over the
+//! row when the lease expires.
 //!
-//! Where the data that the lock protects lie in the same database, [`Version`] often does without a lock.
+//! If the protected data is in the same database, [`Version`] can often replace the lock.
 
 #[cfg(feature = "mariadb")]
 mod mariadb;
@@ -36,32 +36,32 @@ use std::time::{Duration, Instant};
 
 /// A connection to a database, made when it is first needed and again after it was lost.
 pub trait Database: Send + 'static {
-    /// What it is told.
+    /// The statements in this database's dialect.
     const STATEMENTS: Statements;
 
-    /// Carries out one statement. Values are texts, whatever they become there.
+    /// Executes one statement. Values are passed as text, whatever their columns' types.
     fn run(&mut self, statement: &str, values: &[&str]) -> Result<Answer, Failure>;
 }
 
 /// What a database answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// Rows of texts; nothing is an empty one.
+    /// The rows, as text. `NULL` is an empty string.
     pub rows: Vec<Vec<String>>,
     /// Rows that were changed.
     pub changed: u64,
 }
 
-/// Why it did not do it.
+/// Why a statement failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// There is no such table.
     Missing,
-    /// Others were in its way for too long. Nothing happened.
+    /// A lock wait timed out, or the statement conflicted with another. Nothing happened.
     Busy,
     /// The connection is lost, and the outcome may be unknown.
     Lost(String),
-    /// It can't be done.
+    /// The database refused the statement.
     Refused(String),
 }
 
@@ -76,30 +76,33 @@ impl From<Failure> for Error {
     }
 }
 
-/// The statements of a kind of database, each with its values.
+/// The statements for one kind of database. Each field lists its parameters in order.
 #[derive(Clone, Copy, Debug)]
 pub struct Statements {
-    /// Makes the table.
+    /// Creates the table.
     pub create: &'static str,
-    /// Stands in line, for so many milliseconds; the last cell is 1 if its turn came. Name, milliseconds.
+    /// Waits for the advisory lock; the last column is 1 if it was granted. Parameters: name,
+    /// timeout in milliseconds.
     pub line: &'static str,
-    /// Leaves the line. Name.
+    /// Releases the advisory lock. Parameter: name.
     pub unline: &'static str,
-    /// Takes the row if it is free. Name, owner, microseconds.
+    /// Takes the row if it is free. Parameters: name, owner, lease in microseconds.
     pub take: &'static str,
-    /// Owner, fence, and for how many microseconds. Name.
+    /// Selects the owner, the fencing token and the remaining microseconds. Parameter: name.
     pub look: &'static str,
-    /// Has the lease begin again if it is not over. Microseconds, count, name, owner.
+    /// Renews the lease unless it has expired. Parameters: lease in microseconds, count, name,
+    /// owner.
     pub keep: &'static str,
-    /// Ends it. Name, owner.
+    /// Ends the lease. Parameters: name, owner.
     pub leave: &'static str,
-    /// How a value is written in a statement: by its number, or always the same.
+    /// The placeholder of the parameter with this number, such as `$1` or `?`.
     pub value: fn(usize) -> String,
 }
 
-/// Nobody stands in line for longer without a look at the row: its owner may stand still.
+/// The longest wait for the advisory lock before the row is checked, since its owner may have
+/// paused.
 const LINE: Duration = Duration::from_secs(1);
-/// How often the first in line looks, if the owner has a row and no connection.
+/// How often the first waiter polls the row, while its owner has lost its connection.
 const LOOK: Duration = Duration::from_millis(20);
 /// The longest name that the index takes.
 const NAME_MAX: usize = 255;
@@ -110,18 +113,18 @@ pub struct Sql<D> {
     database: D,
     name: String,
     owner: String,
-    /// Whether this connection is the first in line.
+    /// Whether this connection holds the advisory lock.
     first: bool,
 }
 
 impl<D: Database> Sql<D> {
-    /// The lock `name` for a new owner. Nothing is asked yet.
+    /// The lock `name` for a new owner. It sends no request yet.
     pub fn new(database: D, name: &str) -> Sql<D> {
         Sql { database, name: name.to_owned(), owner: owner(), first: false }
     }
 
-    /// Carries out a statement that may be carried out twice: a connection may have ended with its server
-    /// long ago. The table is made if there is none.
+    /// Executes a statement that is safe to repeat. It retries once on a new connection, since the
+    /// old one may have died while idle. It creates the table if that is missing.
     fn run(&mut self, statement: &str, values: &[&str]) -> Result<Answer, Failure> {
         let mut answer = self.database.run(statement, values);
         if matches!(answer, Err(Failure::Lost(_))) {
@@ -130,7 +133,8 @@ impl<D: Database> Sql<D> {
         }
         if answer == Err(Failure::Missing) {
             let made = self.database.run(D::STATEMENTS.create, &[]);
-            // Two that make it at the same time disturb each other in some databases.
+            // In some databases, concurrent attempts to create it fail although the table then
+            // exists.
             answer = self.database.run(statement, values);
             if answer == Err(Failure::Missing) {
                 made?;
@@ -139,8 +143,8 @@ impl<D: Database> Sql<D> {
         answer
     }
 
-    /// Stands in line. Who can't, because a connection broke or the database's own timeout came late (it
-    /// does when a clock was moved), looks at the row all the same.
+    /// Waits for the advisory lock. A broken connection or a late timeout in the database, which a
+    /// clock change can cause, is no error: the caller checks the row anyway.
     fn join_queue(&mut self, limit: Duration) -> Result<(), Failure> {
         let ms = limit.as_millis().max(1).to_string();
         self.first = match self.database.run(D::STATEMENTS.line, &[&self.name, &ms]) {
@@ -156,12 +160,13 @@ impl<D: Database> Sql<D> {
     fn leave_queue(&mut self) {
         if std::mem::take(&mut self.first) {
             let name = self.name.clone();
-            // If that fails, the connection is lost, and the place with it.
+            // If this fails, the connection is lost, which releases the advisory lock too.
             let _ = self.run(D::STATEMENTS.unline, &[&name]);
         }
     }
 
-    /// Tries to take the row: the fence if it is this owner's now, else how long the other one has it.
+    /// Tries to take the row. Returns the fencing token on success, and otherwise the rest of the
+    /// other owner's lease.
     fn attempt(&mut self, lease: Duration) -> Result<Result<u64, Duration>, Failure> {
         let (name, owner, us) = (self.name.clone(), self.owner.clone(), micros(lease));
         match self.run(D::STATEMENTS.take, &[&name, &owner, &us]) {

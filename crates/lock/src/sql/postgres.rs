@@ -18,7 +18,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 pub struct Postgres {
     config: Config,
     tls: Option<MakeRustlsConnect>,
-    /// What drives the connection while it is asked.
+    /// Drives the connection during a statement.
     runtime: Runtime,
     connection: Option<(Client, HashMap<String, Statement>)>,
 }
@@ -29,12 +29,12 @@ impl fmt::Debug for Postgres {
     }
 }
 
-/// No connection and no answer takes longer.
+/// The timeout for a statement, including any new connection.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Postgres {
-    /// A database by its URL, or by words: `host=127.0.0.1 user=shop dbname=shop`. It connects when it is
-    /// used.
+    /// A database by its URL, or by a connection string: `host=127.0.0.1 user=shop dbname=shop`. It
+    /// connects when it is used.
     ///
     /// For TLS, add `sslmode=require`, `sslrootcert=FILE` for a private authority, and `sslcert=FILE`
     /// and `sslkey=FILE` for a client certificate. The server's certificate is always verified.
@@ -177,7 +177,7 @@ fn failure(error: &tokio_postgres::Error) -> Failure {
     match code {
         _ if *code == SqlState::UNDEFINED_TABLE => Failure::Missing,
         _ if busy.contains(code) => Failure::Busy,
-        // Connections, resources, and an operator's hand.
+        // Connection exception; insufficient resources; operator intervention.
         _ if ["08", "53", "57"].contains(&&code.code()[..2]) => Failure::Lost(said.to_string()),
         _ => Failure::Refused(said.to_string()),
     }

@@ -1,11 +1,11 @@
-//! The optimistic way: no lock, but a column that says how often a row was changed.
+//! Optimistic concurrency: a version column instead of a lock.
 
 use super::{Database, Failure};
 use crate::Error;
 use base::Backoff;
 use std::thread::sleep;
 
-/// Rows of a table that count their changes, and the column that is to be changed.
+/// A table whose rows have a version column, and the column to update.
 ///
 /// ```no_run
 /// # #[cfg(feature = "postgres")]
@@ -28,7 +28,7 @@ use std::thread::sleep;
 pub struct Version<'a> {
     /// The table.
     pub table: &'a str,
-    /// The column that tells rows apart.
+    /// The column that identifies a row.
     pub key: &'a str,
     /// The column that is read and changed.
     pub value: &'a str,
@@ -37,9 +37,9 @@ pub struct Version<'a> {
 }
 
 impl Version<'_> {
-    /// Has `change` make a new value of the old one, and writes that if nobody changed the row meanwhile;
-    /// if somebody did, all of it happens again, `tries` times at most. What was written, or `None` if
-    /// `change` wanted nothing to be.
+    /// Reads a row's value, computes a new one with `change`, and writes it unless the row has
+    /// changed meanwhile. It makes at most `tries` attempts. Returns the written value, or `None`
+    /// if `change` returned `None`.
     pub fn change<D: Database>(
         &self,
         database: &mut D,
@@ -50,7 +50,7 @@ impl Version<'_> {
         self.check()?;
         let Version { table, key: column, value, version } = self;
         let place = D::STATEMENTS.value;
-        // `concat` is the one way to a text that databases agree on.
+        // `concat` is the only conversion to text that these databases share.
         let read = format!(
             "SELECT concat({value}), concat({version}) FROM {table} WHERE {column} = {}",
             place(1)
@@ -81,7 +81,7 @@ impl Version<'_> {
         Err(Error::Unreachable(format!("others changed {table} {key:?} in each of {tries} tries")))
     }
 
-    /// Names go into statements as they are.
+    /// Checks the names, which are put into statements without quoting.
     fn check(&self) -> Result<(), Error> {
         let plain = |name: &&str| {
             !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'))

@@ -32,7 +32,7 @@ const BUFFERED_BYTES_MAX: usize = 12 << 20;
 /// How long a client may pause within a body.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// What a request promises about its body.
+/// The length and the digests that a request declares for its body.
 #[derive(Default)]
 pub struct Expected {
     pub length: u64,
@@ -102,7 +102,7 @@ impl Expected {
         })
     }
 
-    /// Reads a body into `sink`, and fails unless it is as promised.
+    /// Reads a body into `sink`, and fails unless it has the declared length and digests.
     pub async fn receive(
         self,
         api: &Api,

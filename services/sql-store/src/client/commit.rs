@@ -29,7 +29,7 @@ pub async fn send(client: &Arc<Client>, holder: &Holder, request: Submission) ->
             return Ok(committed);
         }
     }
-    // The question releases its locks.
+    // Asking for the outcome releases the holder's locks, so a new manager must not restore them.
     holder.enter(Phase::Unreclaimable);
     Box::pin(resolve(client, holder.id, since)).await
 }
