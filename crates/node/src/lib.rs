@@ -22,11 +22,11 @@
 //! | folder | what it is about |
 //! | --- | --- |
 //! | `core/` | what all parts share: time, the storage engine, peers, and a turn's output |
-//! | `machine/` | what each kind of shard does besides changing rows |
-//! | `replica/` | Raft, the log, reads, snapshots and flushes |
-//! | `cluster/` | what this node knows about the other nodes and their shards |
-//! | `router/` | requests in flight: routing, forwarding and retries |
-//! | `tasks/` | work with several steps: transactions, scans, watches, splits, leaderless buckets |
+//! | `machine/` | what each kind of shard does besides changing rows; a new kind plugs into `Driver` |
+//! | `replica/` | Raft, the log, reads, snapshots and flushes; `replica/mod.rs` lists a replica's parts |
+//! | `cluster/` | what this node knows about the other nodes and their shards, with its cache of the index |
+//! | `router/` | requests in flight: routing by `Call::describe`, forwarding and retries |
+//! | `tasks/` | work with several steps: transactions, scans, watches, splits, leaderless buckets; a task acts through a `Context` (`tasks/context.rs`) |
 //! | `control/` | membership, placement and shutdown |
 //! | `node/` | [`Node`], which connects the parts |
 

@@ -14,7 +14,7 @@
 //! | `progress`, `changes`, `hash` | rows, their changes and their hash, for every kind of shard |
 //! | `id_map` | a map by the numbers of pages or connections |
 //! | `keyspace` | what a `kv` shard stores: buckets, keys, locks and sessions; the operations on them |
-//! | `users` | users and their permissions |
+//! | `users` | users, their permissions and their quotas |
 //! | `executor` | runs a batch of operations over rows; collections as B+ trees |
 //! | `redis` | the Redis commands on keys, scripts, and RDB files |
 //! | `kv` | the state machine of keys: checks, encodes and applies batches, and scans |
@@ -24,7 +24,7 @@
 //! | `meta` | the state machine of the cluster's members and shards |
 //! | `tree` | the state machine of the coordination tree |
 //! | `log` | the rows of a topic's partition, whose state machine is the crate `partition` |
-//! | `machine` | passes a committed command to its state machine; removes what has expired |
+//! | `machine` | passes a committed command to its state machine; removes expired keys and the pages of deleted collections (`machine/sweep.rs`) |
 
 mod changes;
 mod executor;

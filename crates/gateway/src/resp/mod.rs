@@ -5,11 +5,11 @@
 //!
 //! | folder | responsibility |
 //! | --- | --- |
-//! | `table` | the command table, and how to add a command (`table/rows.rs`) |
+//! | `table` | every command's name, arity, flags and handler, and how to add a command (`table/rows.rs`) |
 //! | `reply` | the encoding of replies and errors |
-//! | `conn` | the parts of one connection |
-//! | `server` | what all connections share: memory limits, users, statistics and logs |
-//! | `commands` | the families of commands |
+//! | `conn` | the parts of one connection, such as its pipeline, transaction and subscriptions |
+//! | `server` | what all connections share: memory limits, users, statistics, logs, the node that a Sentinel or Cluster client is sent to, and this node's role for that client |
+//! | `commands` | one module for each family; a command receives only the parts that it uses |
 //! | `dispatch` | parses, checks and runs requests, and handles their answers |
 //!
 //! This is the path of one `GET k`:
