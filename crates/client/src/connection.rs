@@ -11,25 +11,25 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 use wire::resp::{Replies, Value};
 
-/// A connection whose stream of replies is in step with its requests. After any failure it isn't
-/// any more, and its owner drops it.
+/// A connection whose replies match its requests in order. That no longer holds after a failure, so
+/// its owner then drops it.
 #[derive(Debug)]
 pub(crate) struct Connection {
     stream: Stream,
     /// Bytes received and not yet read as replies.
     received: Replies,
-    /// Its endpoint and the client's options, if there are other endpoints to turn to.
-    way_out: Option<Box<(String, Options)>>,
+    /// Its endpoint and the client's options, if there are other endpoints to fail over to.
+    failover: Option<Box<(String, Options)>>,
 }
 
 /// How far a lost request got.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
-    /// Not all of it left: the server can't have carried it out.
+    /// It was not sent completely, so the server cannot have executed it.
     BeforeSent(String),
-    /// All of it left, and no whole reply came.
+    /// It was sent completely, but no complete reply came.
     AfterSent(String),
-    /// All of it left, and the deadline passed before a whole reply came.
+    /// It was sent completely, but the deadline passed before a complete reply came.
     TimedOut,
 }
 
@@ -46,14 +46,14 @@ impl Lost {
 /// Why an endpoint can't be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Unusable {
-    /// No connection, or none that got through the greeting.
+    /// The connection or its handshake failed.
     Unreachable(String),
-    /// It wants another password, or any.
+    /// The login is missing or wrong, or lacks a permission.
     Denied(String),
 }
 
 impl Connection {
-    /// Connects, authenticates, selects the bucket and says what reads must see.
+    /// Connects, authenticates, selects the bucket and sets the consistency level.
     pub fn open(
         endpoint: &str,
         options: &Options,
@@ -63,12 +63,12 @@ impl Connection {
     ) -> Result<Connection, Unusable> {
         let connected_by = deadline.min(Instant::now() + options.connect_timeout);
         let stream = reach(endpoint, options, connected_by).map_err(Unusable::Unreachable)?;
-        let way_out =
+        let failover =
             (options.endpoints.len() > 1).then(|| (endpoint.into(), options.clone()).into());
-        let mut connection = Connection { stream, received: Replies::default(), way_out };
+        let mut connection = Connection { stream, received: Replies::default(), failover };
         if let Some(login) = &options.login() {
             match connection.ask(login, deadline)? {
-                // Whoever knows a password may also ask a cluster that has none.
+                // A client with a password may also use a cluster that requires none.
                 Value::Error(text)
                     if ErrorReason::of(&text) == Some(ErrorReason::NoPasswordConfigured) => {}
                 reply => check_greeting(reply)?,
@@ -89,7 +89,8 @@ impl Connection {
             connection.greet(&select, deadline)?;
         }
         if level.remembers() {
-            // What an earlier connection had seen nobody knows any more. A strong read sees at least that.
+            // What the previous connection had seen is lost, but a strong read sees at least as
+            // much.
             connection.greet(&Command::read(["EXISTS", ""]), deadline)?;
         }
         if let Some(words) = level.words() {
@@ -102,7 +103,8 @@ impl Connection {
     pub fn is_silent(endpoint: &str, options: &Options, deadline: Instant) -> bool {
         // This command needs no login.
         let answered = reach(endpoint, options, deadline).is_ok_and(|stream| {
-            let mut connection = Connection { stream, received: Replies::default(), way_out: None };
+            let mut connection =
+                Connection { stream, received: Replies::default(), failover: None };
             connection.ask(&Command::read(["QUIT"]), deadline).is_ok()
         });
         !answered && Instant::now() + EARLY >= deadline
@@ -126,19 +128,19 @@ impl Connection {
     pub fn ask(&mut self, command: &Command, deadline: Instant) -> Result<Value, Unusable> {
         let mut bytes = Vec::new();
         command.encode(&[], &mut bytes);
-        let reply = self.send(&bytes, deadline).and_then(|()| self.receive_or_leave(deadline));
+        let reply = self.send(&bytes, deadline).and_then(|()| self.receive_unless_silent(deadline));
         reply.map_err(|lost| Unusable::Unreachable(lost.into_reason()))
     }
 
     /// Sends `bytes`, which are whole requests.
     pub fn send(&mut self, bytes: &[u8], deadline: Instant) -> Result<(), Lost> {
-        // A node that stops in good order closes what it has answered. Whoever sends to it all the same
-        // would not know whether that was done.
+        // A node that stops gracefully closes its connections after answering. A request on such a
+        // connection would have an unknown outcome.
         if self.is_closed().map_err(before_sent)? {
             return Err(Lost::BeforeSent(CLOSED.into()));
         }
-        // A request is carried out only once its last byte has arrived, so a write that stopped
-        // early says for certain that its last request was not.
+        // The server executes a request only after its last byte has arrived. So if the write stops
+        // early, its last request was certainly not executed.
         let mut rest = bytes;
         while !rest.is_empty() {
             let left = left(deadline).ok_or_else(|| Lost::BeforeSent(TIMEOUT.into()))?;
@@ -153,7 +155,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Whether the server has closed it, and everything that it said was read.
+    /// Whether the server has closed the connection, and all its data has been read.
     fn is_closed(&self) -> std::io::Result<bool> {
         let socket = self.stream.socket();
         socket.set_nonblocking(true)?;
@@ -162,14 +164,15 @@ impl Connection {
         Ok(closed)
     }
 
-    /// The next reply to a request that can be sent elsewhere if this node is [`silent`].
-    pub fn receive_or_leave(&mut self, deadline: Instant) -> Result<Value, Lost> {
-        while let Some(patience) = self.way_out.as_ref().map(|it| it.1.connect_timeout) {
+    /// Like [`Connection::receive`], but gives up early if the node is [`silent`]. It is for
+    /// requests that can be retried elsewhere.
+    pub fn receive_unless_silent(&mut self, deadline: Instant) -> Result<Value, Lost> {
+        while let Some(patience) = self.failover.as_ref().map(|it| it.1.connect_timeout) {
             match self.receive(deadline.min(Instant::now() + patience)) {
                 Err(Lost::TimedOut) if Instant::now() < deadline => {}
                 reply => return reply,
             }
-            if self.way_out.as_ref().is_some_and(|it| silent::check(&it.0, &it.1, deadline)) {
+            if self.failover.as_ref().is_some_and(|it| silent::check(&it.0, &it.1, deadline)) {
                 return self.receive(Instant::now() + EARLY);
             }
         }
@@ -212,7 +215,7 @@ fn check_greeting(reply: Value) -> Result<(), Unusable> {
     }
 }
 
-/// A socket to the endpoint, with TLS if it is to have that.
+/// Connects to the endpoint, with TLS if its scheme asks for that.
 fn reach(endpoint: &str, options: &Options, deadline: Instant) -> Result<Stream, String> {
     let Some(address) = endpoint.strip_prefix(SCHEME) else {
         return connect(endpoint, deadline).map(Stream::Plain);

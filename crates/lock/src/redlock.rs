@@ -1,12 +1,14 @@
-//! A lock on most of several Redis servers that know nothing of each other: antirez' Redlock.
+//! A lock on a majority of several independent Redis servers: antirez' Redlock.
 //!
-//! It outlives the loss of a minority. It gives no fence, and it rests on clocks and on memory: servers that
-//! forget what they had (a restart without its last writes), or whose clocks jump, give the lock away while
-//! it is held. So start a server that lost its keys only when the longest lease is over.
+//! It survives the loss of a minority. It gives no fencing token, and relies on the servers' clocks
+//! and durability: servers that restart without their last writes, or whose clocks jump, can grant
+//! a lock that is still held. So wait for the longest lease before starting a server that has lost
+//! its keys.
 //!
-//! The servers are meant to be independent. Nodes of one cluster have the same keys, so a client that only
-//! counts who said yes never gets most of them. This one sees that the key is its own there already. It is
-//! the cluster's lock then, and [`Redis`](crate::redis::Redis) has it with one request instead of several.
+//! The nodes of one cluster are not independent, since they have the same keys. There, a client
+//! that only counts successful `SET`s never gets a majority. This one also counts the servers on
+//! which the key already has its own token. That works, but [`Redis`](crate::redis::Redis) takes
+//! the same lock with one request instead of several.
 
 use crate::redis::{Found, Key, ReleaseChannel};
 use crate::{Backend, Error, Grant, end, owner};
@@ -19,31 +21,32 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Redlock {
     keys: Vec<Key>,
-    /// Where releases are heard of: any will do, since they are published on all.
-    bells: Vec<ReleaseChannel>,
+    /// The release channel of each server. Any one is enough, since releases are published on all.
+    releases: Vec<ReleaseChannel>,
     /// Whether the servers turned out to have the same keys.
-    together: bool,
+    share_keys: bool,
 }
 
-/// No server is waited for longer, or one that is gone would use up the lease.
-const PATIENCE: Duration = Duration::from_millis(200);
-/// Those who hear of a release at the same time try again at different ones: who would share the servers
-/// with others has none.
-const SCATTER: Duration = Duration::from_millis(10);
-/// Who can hear of nothing tries again after so long.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The default timeout for one server, so that a dead one does not use up the lease.
+const TIMEOUT: Duration = Duration::from_millis(200);
+/// The longest random delay before a retry. Waiters that retried together could split the servers,
+/// so that none gets a majority.
+const JITTER_MAX: Duration = Duration::from_millis(10);
+/// A waiter that receives no release retries after this time.
+const POLL: Duration = Duration::from_millis(100);
 
 impl Redlock {
-    /// The lock `name` on these servers, for a new owner. Nothing is asked yet.
+    /// The lock `name` on these servers, for a new owner. It sends no request yet.
     ///
     /// # Panics
     ///
     /// If there are no servers, or some options have no endpoint.
     pub fn new(servers: &[Options], name: &str) -> Redlock {
-        Redlock::with_patience(servers, name, PATIENCE)
+        Redlock::with_patience(servers, name, TIMEOUT)
     }
 
-    /// The same for servers that may need more than 200 ms to answer. It should be little beside the lease.
+    /// Like [`Redlock::new`], with another timeout for each server than 200 ms. It should be much
+    /// shorter than the lease.
     ///
     /// # Panics
     ///
@@ -58,8 +61,8 @@ impl Redlock {
         };
         let (servers, owner): (Vec<_>, _) = (servers.iter().map(hurried).collect(), owner());
         let keys = servers.iter().map(|options| Key::new(options, name, &owner)).collect();
-        let bells = servers.iter().map(|options| ReleaseChannel::new(options, name)).collect();
-        Redlock { keys, bells, together: false }
+        let releases = servers.iter().map(|options| ReleaseChannel::new(options, name)).collect();
+        Redlock { keys, releases, share_keys: false }
     }
 
     /// Asks all servers at once.
@@ -75,7 +78,7 @@ impl Redlock {
         })
     }
 
-    /// Whether most servers said yes, or why so few could say anything.
+    /// Whether a majority said yes. It is an error if no majority has answered.
     fn most(&self, answers: &[Result<bool, Error>]) -> Result<bool, Error> {
         let most = self.keys.len() / 2 + 1;
         let yes = answers.iter().filter(|answer| **answer == Ok(true)).count();
@@ -92,7 +95,7 @@ impl Redlock {
         let asked = Instant::now();
         let found = self.all(|key| key.take(lease));
         let until = end(asked, lease);
-        self.together = found.contains(&Ok(Found::Set)) && found.contains(&Ok(Found::Mine));
+        self.share_keys = found.contains(&Ok(Found::Set)) && found.contains(&Ok(Found::Mine));
         let mine = |found: &Found| matches!(found, Found::Set | Found::Mine);
         let answers: Vec<_> =
             found.into_iter().map(|found| found.as_ref().map(mine).map_err(Clone::clone)).collect();
@@ -116,11 +119,13 @@ impl Backend for Redlock {
                 return Ok(None);
             }
             let chance = RandomState::new().hash_one(0);
-            let at = chance as usize % self.bells.len();
-            if self.bells[at].wait(left.min(AGAIN)).is_err() {
-                thread::sleep(left.min(AGAIN));
+            let at = chance as usize % self.releases.len();
+            if self.releases[at].wait(left.min(POLL)).is_err() {
+                thread::sleep(left.min(POLL));
             }
-            thread::sleep(SCATTER.mul_f64((chance >> 32) as f64 / f64::from(u32::MAX)).min(left));
+            thread::sleep(
+                JITTER_MAX.mul_f64((chance >> 32) as f64 / f64::from(u32::MAX)).min(left),
+            );
         }
     }
 
@@ -132,6 +137,6 @@ impl Backend for Redlock {
 
     fn leave(&mut self) -> Result<bool, Error> {
         let answers = self.all(Key::leave);
-        if self.together { Ok(answers.contains(&Ok(true))) } else { self.most(&answers) }
+        if self.share_keys { Ok(answers.contains(&Ok(true))) } else { self.most(&answers) }
     }
 }

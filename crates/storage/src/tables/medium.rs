@@ -9,11 +9,12 @@ pub(super) trait Medium: Send + Sync {
     /// Begins a file.
     fn create(&self, id: u64) -> Result<Box<dyn FileWriter + '_>, TablesError>;
 
-    /// Deletes a file, which may be unfinished or missing. What stays goes with the next start.
+    /// Deletes a file, which may be unfinished or missing. If that fails, the next start deletes
+    /// it.
     fn remove(&self, id: u64);
 
     /// Makes a version the one that the next start opens, durably.
-    fn publish(&self, version: &Version) -> Result<(), Unpublished>;
+    fn publish(&self, version: &Version) -> Result<(), PublishError>;
 
     /// The size of the published manifest.
     fn manifest_bytes(&self) -> u64;
@@ -24,7 +25,7 @@ pub(super) trait Medium: Send + Sync {
     /// The size of the reserve.
     fn reserve_bytes(&self) -> u64;
 
-    /// Changes that size. On a full disk the reserve may grow by a part of the difference.
+    /// Resizes the reserve. On a full disk, it may grow only partly.
     fn resize_reserve(&self, bytes: u64) -> Result<(), TablesError>;
 }
 
@@ -38,9 +39,9 @@ pub(super) trait FileWriter {
 }
 
 /// Why a version was not published.
-pub(super) enum Unpublished {
-    /// The next start opens the version before.
-    Certainly(TablesError),
-    /// It may open either of the two.
-    Perhaps(TablesError),
+pub(super) enum PublishError {
+    /// The next start opens the previous version.
+    NotPublished(TablesError),
+    /// The next start may open the previous version or the new one.
+    OutcomeUnknown(TablesError),
 }

@@ -476,11 +476,11 @@ fn a_log_makes_itself_small_when_others_need_the_room() {
     settle(&mut wal);
     let before = wal.stats();
     assert!(before.segments == 3 && before.spares > 1, "{before:?}");
-    wal.set_tight(true);
+    wal.set_low_on_space(true);
     settle(&mut wal);
     let after = wal.stats();
     assert_eq!((after.segments, after.spares), (1, 1), "{after:?}");
-    wal.set_tight(false);
+    wal.set_low_on_space(false);
     settle(&mut wal);
     assert_eq!(wal.stats().spares, options().spares);
     let (_, recovered) = reopen(&disk).unwrap();
@@ -506,13 +506,13 @@ fn refusals_on_a_full_disk_write_nothing_and_new_room_is_found() {
 }
 
 /// What waits may want more than the spare that is left, and gets it once there is room, though one
-/// is all that a tight log keeps.
+/// is all that the log keeps while space is low.
 #[test]
 fn a_log_that_keeps_its_last_spare_finds_new_room_for_entries() {
     let disk = new_disk();
     let (mut wal, _) = reopen(&disk).unwrap();
     settle(&mut wal);
-    wal.set_tight(true);
+    wal.set_low_on_space(true);
     settle(&mut wal);
     disk.set_capacity(Some(disk.used()));
     // More than the rest of this segment and all of the spare.

@@ -1,9 +1,10 @@
-//! The file `current`, which names the manifest. Renaming it is what publishes a version.
+//! The file `current`, which names the manifest. A version is published by replacing this file with
+//! a rename.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::{TABLES, corrupt, sync_folder};
 use crate::tables::manifest::{Manifest, Unreadable, XXH3};
-use crate::tables::medium::Unpublished;
+use crate::tables::medium::PublishError;
 use crate::tables::{CHECK_DISK, TablesError, io_error};
 use base::codec::{Reader, Writer};
 use bytes::Bytes;
@@ -60,7 +61,8 @@ impl Current {
         }
     }
 
-    /// Makes sure that no crash can bring another manifest back, and deletes those.
+    /// Deletes all other manifests, after a sync which ensures that a crash cannot make one of them
+    /// current again.
     pub fn remove_others(&self) -> Result<(), TablesError> {
         let remove = || {
             // A process may have been killed between the rename and its sync.
@@ -78,7 +80,7 @@ impl Current {
     }
 
     /// Writes a manifest under the next number, and makes that the current one, durably.
-    pub fn publish(&mut self, content: &[u8]) -> Result<(), Unpublished> {
+    pub fn publish(&mut self, content: &[u8]) -> Result<(), PublishError> {
         let (number, next) = (self.number + 1, self.path.join(NEXT));
         let doing = || format!("publishing the tables in {}", self.path.display());
         let mut pointer = Writer::new();
@@ -90,16 +92,16 @@ impl Current {
             .and_then(|()| fs::File::open(&self.path))
             .and_then(|folder| folder.sync_all().map(|()| folder));
         let folder = prepared.map_err(|error| {
-            // On a full disk they would be in the way.
+            // On a full disk, these files would waste space that is needed.
             let _ = (fs::remove_file(self.manifest(number)), fs::remove_file(&next));
-            Unpublished::Certainly(io_error(doing(), &error))
+            PublishError::NotPublished(io_error(doing(), &error))
         })?;
         let renamed = fs::rename(&next, self.path.join(CURRENT)).and_then(|()| folder.sync_all());
         renamed.map_err(|error| {
             let error = format!("{error}, and the change may have taken effect; {CHECK_DISK}");
-            Unpublished::Perhaps(TablesError::Io { doing: doing(), error })
+            PublishError::OutcomeUnknown(TablesError::Io { doing: doing(), error })
         })?;
-        // If it stays, the next start deletes it.
+        // If this fails, the next start deletes the file.
         let _ = fs::remove_file(self.manifest(self.number));
         (self.number, self.bytes) = (number, content.len() as u64);
         Ok(())

@@ -15,7 +15,7 @@ mod table;
 
 use super::file::{File, Listed};
 use super::manifest::{Manifest, RUNS_MAX};
-use super::medium::{FileWriter, Medium, Unpublished};
+use super::medium::{FileWriter, Medium, PublishError};
 use super::planner::{self, Situation, Urgency};
 use super::version::Version;
 use super::{Store, Tables, TablesError, TablesOptions, io_error};
@@ -29,9 +29,9 @@ use table::TableFiles;
 
 /// The folder of the table files.
 const TABLES: &str = "tables";
-/// A manifest of release 0.3.0 with too many runs is left with so many.
+/// If release 0.3.0 has left too many runs, they are merged down to this number.
 const RUNS_AFTER_REPAIR: usize = 32;
-/// The start opens files on one more thread for so many of them, up to [`OPENING_THREADS_MAX`].
+/// At startup, one thread is used for every this many files, up to [`OPENING_THREADS_MAX`] threads.
 const FILES_PER_THREAD: usize = 1_024;
 const OPENING_THREADS_MAX: usize = 16;
 
@@ -57,12 +57,14 @@ impl LsmTables {
         created.map_err(|error| io_error(doing(), &error))?;
         match Current::none(path).publish(&Manifest::encode(&Version::default())) {
             Ok(()) => LsmTables::open(path, options),
-            Err(Unpublished::Certainly(error) | Unpublished::Perhaps(error)) => Err(error),
+            Err(PublishError::NotPublished(error) | PublishError::OutcomeUnknown(error)) => {
+                Err(error)
+            }
         }
     }
 
-    /// Removes tables without any row, which a crash while a directory was formatted may leave.
-    /// Others are an error.
+    /// Removes empty tables, which a crash during formatting can leave. It fails if they contain
+    /// rows.
     pub fn discard_empty(path: &Path) -> Result<(), TablesError> {
         let doing = || format!("removing the unfinished tables in {}", path.display());
         if !path.exists() {
@@ -137,7 +139,7 @@ impl Medium for Folder {
         self.files.remove(id);
     }
 
-    fn publish(&self, version: &Version) -> Result<(), Unpublished> {
+    fn publish(&self, version: &Version) -> Result<(), PublishError> {
         lock(&self.current).publish(&Manifest::encode(version))
     }
 
@@ -146,7 +148,7 @@ impl Medium for Folder {
     }
 
     fn free_bytes(&self) -> u64 {
-        // If the system cannot tell, a write that does not fit will.
+        // If the free space is unknown, a failed write will reveal a full disk.
         let disk = rustix::fs::statvfs(&self.path);
         disk.map_or(u64::MAX / 4, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
