@@ -1,24 +1,25 @@
-//! What a full disk changes, here or at a peer.
+//! How a node reacts to a full disk, its own or a peer's.
 //!
-//! A write that takes space is refused before it enters a log that could not hold it on a quorum of
-//! disks. So every node tells its peers whether its disk is full, and a leader counts the disks that
-//! have room. What entered a log before that was known, and what frees space (deletes), goes into
-//! the reserve of each node's log, on followers too: if they dropped it, the deletes behind it could
-//! not be committed, and nothing would ever be freed. So does what a service calls *essential*: the
-//! leases and records without which it could neither read nor delete.
+//! A leader refuses a write that needs space unless its own disk and those of a quorum have room.
+//! So every node tells its peers whether its disk is full. Three kinds of entry may still use the
+//! reserve of each node's log: those that were accepted before the disk was known to be full,
+//! deletes, and the writes that a service marks as *essential* (the leases and records without
+//! which it could neither read nor delete). Followers accept them too, because otherwise later
+//! deletes could not commit, and no space would ever be freed.
 //!
-//! While a quorum has room, the leader goes on accepting writes that take space. A full follower gives
-//! them half of its headroom, since even equal disks never fill at the same moment. More would use up
-//! its reserve, and it could then never free anything. So it takes only a few more, and falls behind.
-//! After a while it asks to be [replaced](crate::control::full_replicas), which frees its space.
-//! Its node is reported as full until it has caught up, since no quorum can count on it before.
+//! While a quorum has room, the leader goes on accepting writes that need space. A full follower
+//! lets them use half of its headroom, since even equal disks never fill at the same moment. After
+//! that it accepts only a few more and falls behind, because without its reserve it could never
+//! free anything. After a while it asks to be [replaced](crate::control::full_replicas), which
+//! frees its space. Its node is reported as full until it has caught up, since no quorum can count
+//! on it before.
 //!
 //! A leader whose own disk stays full hands its shards to a node that has room, if a quorum does.
 //!
-//! Deletes free space when tables are merged with them, so on a full disk what was applied becomes a
-//! table soon, however little it is. That lets the log's segments go too. And they pass where full
-//! memtables hold other writes up: what refuses those is a disk that is too slow, and it has nothing
-//! to do now. How many deletes wait in memory is bounded by what is left of the log.
+//! Deletes free space only when the tables are merged with them. So on a full disk the memtable is
+//! flushed soon, however small it is, which also frees the log's segments. Deletes are accepted
+//! even while full memtables hold up other writes, since that limit is meant for a slow disk, not
+//! for a full one. The space that is left in the log bounds how many deletes wait in memory.
 
 use super::member::Refusals;
 use super::{Replica, Replicas};
@@ -37,11 +38,12 @@ use std::time::Duration;
 /// How long a leader's disk is full before it gives its leaderships away: a merge of tables may be
 /// about to make room. The services' shards go at once, since their essential writes do not stop.
 const FULL_PATIENCE: Duration = Duration::from_secs(2);
-/// A disk that is full again within this time has used up that patience.
+/// If the disk is full again within this time, that wait does not start over.
 const RELAPSE: Duration = Duration::from_secs(10);
 /// How often a full disk's memtable becomes a table.
 const FULL_FLUSH: Duration = Duration::from_secs(1);
-/// A full disk takes this share of a memtable in entries that a quorum with room could do without.
+/// A full disk accepts this share of a memtable in entries that a quorum with room could commit
+/// without it.
 const SPARE_SHARE: usize = 4;
 
 /// Which disks are full, as far as this node knows.
@@ -65,7 +67,7 @@ pub(crate) struct DiskSpace {
     spared_bytes: usize,
 }
 
-/// What was done here for want of room, for those who watch.
+/// Counts of what this node has done because its disk was full.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoomCounts {
     /// Handovers that were begun.
@@ -118,7 +120,7 @@ impl DiskSpace {
         (core.room == Room::Reserve || bytes <= LITTLE) && self.spares(core, replica, bytes)
     }
 
-    /// Whether a full disk gives so much of its reserve to a shard's entries.
+    /// Whether a full disk may spend `bytes` of its reserve on a shard's entries.
     fn spares(&mut self, core: &Core, replica: &Replica, bytes: usize) -> bool {
         // The cluster's map is small, and says which replicas may go.
         if replica.data.descriptor.kind == ShardKind::Meta {
@@ -138,7 +140,7 @@ impl DiskSpace {
         !others_have_room && !is_left_behind
     }
 
-    /// Draws the consequences of a change in the disks, the map or the replicas.
+    /// Reacts to a change in the disks, the map or the replicas.
     pub fn review(&mut self, core: &mut Core, map: &ClusterMap, replicas: &mut Replicas) {
         let is_full = is_catching_up(replicas) || core.disk_full();
         if std::mem::replace(&mut self.is_reported_full, is_full) != is_full {

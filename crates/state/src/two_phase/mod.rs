@@ -20,10 +20,10 @@
 //! also names the keys that were read, so that a new leader lets nobody write them before the outcome
 //! is known.
 //!
-//! If the client's node dies, a participant with a prepare record asks the coordinator shard for the
-//! outcome ([`Step::Ask`], sent by `node/tasks/transaction/recovery.rs`). Without a commit record the
-//! transaction has aborted for good, because the question releases its locks there. Either way the
-//! prepare record is then resolved in `apply.rs`.
+//! If the client's node dies, a participant with a prepare record asks the coordinator shard for
+//! the outcome ([`Step::Ask`], sent by `node/tasks/transaction/recovery.rs`). Without a commit
+//! record the transaction has aborted for good, because that request also releases its locks on the
+//! coordinator shard. Either way the prepare record is then resolved in `apply.rs`.
 
 mod apply;
 mod bounds;
