@@ -48,6 +48,11 @@ impl Cached {
         !self.conns.is_empty()
     }
 
+    /// Whether this connection caches.
+    pub fn has(&self, conn: ConnId) -> bool {
+        self.conns.contains_key(&conn)
+    }
+
     /// A connection begins to keep keys, or ends.
     pub fn set(&mut self, conn: ConnId, wants: Option<Caching>) {
         let (read, blocking_read) =

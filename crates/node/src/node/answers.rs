@@ -194,6 +194,7 @@ impl Node {
         if self.core.traces.any() {
             self.core.traces.answered(Origin::Client(conn, 1), result.is_err());
         }
+        let seen = self.router.clients.seen(conn);
         let (tasks, control, mut cx) = self.parts();
         let cx = &mut cx;
         let Some((shard, purpose)) = cx.end_subrequest(conn) else { return };
@@ -228,6 +229,8 @@ impl Node {
             Purpose::Catalog(id) => tasks.catalog.newest_map_told(cx, id, result),
             Purpose::Listing(id) => tasks.catalog.controller_told(cx, id, result),
             Purpose::Bulky(conn, seq, bytes) => self.bulky_answered((conn, seq), bytes, result, at),
+            // An inquiry may have seen more than the replica here has applied.
+            Purpose::Joint(members) => self.joint_answered(members, result, at.max(seen.read)),
             Purpose::Inquiry(inquiry) => {
                 // The client's later reads must see the write, also on a replica that lags.
                 cx.router.clients.has_seen(cx.core.aliased(inquiry.conn), at);

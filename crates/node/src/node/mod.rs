@@ -4,6 +4,7 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `requests`, `multi_shard` | a client's request goes to the router or to a task |
+//! | `joint` | the lone writes of a turn become one request |
 //! | `leading` | a simple read is answered without a request |
 //! | `direct_read` | a service reads a few keys on its own thread |
 //! | `answers` | an answer goes to the client or the task that waits for it |
@@ -17,6 +18,7 @@
 mod answers;
 mod caches;
 pub mod direct_read;
+mod joint;
 mod leading;
 mod map;
 mod multi_shard;
@@ -112,6 +114,7 @@ impl Node {
 
     fn busy(&self) -> bool {
         self.router.clients.has_queued()
+            || !self.intake.lone_writes.is_empty()
             || self.router.parked.is_stirred()
             || self.store.scans.busy()
             || self.core.outbox.is_busy()

@@ -23,6 +23,8 @@ pub(super) struct Intake {
     taken: Vec<Request>,
     /// Those that came before all nodes had registered.
     early: Vec<Request>,
+    /// Those that may be [joined](super::joint).
+    pub lone_writes: Vec<Request>,
 }
 
 impl Node {
@@ -35,6 +37,8 @@ impl Node {
                 if self.router.clients.waiting() >= self.core.options.requests_max {
                     let Request { conn, seq, .. } = request;
                     self.core.answer(Answer { conn, seq, more: false, result: Err(BUSY) });
+                } else if self.is_lone_write(&request) {
+                    self.intake.lone_writes.push(request);
                 } else {
                     self.router.clients.enqueue(request);
                 }
@@ -89,6 +93,11 @@ impl Node {
 
     pub(super) fn take_requests(&mut self) {
         self.take_early();
+        if !self.intake.lone_writes.is_empty() {
+            let mut writes = std::mem::take(&mut self.intake.lone_writes);
+            self.dispatch_lone_writes(&mut writes);
+            self.intake.lone_writes = writes;
+        }
         let mut budget = self.core.share_of(self.core.options.turn_requests);
         let mut taken = std::mem::take(&mut self.intake.taken);
         while budget > 0 && self.router.clients.take(budget.min(16), &mut taken) > 0 {

@@ -185,6 +185,11 @@ impl Replica {
         self.inbox.add(waiter, consistency);
     }
 
+    /// Whether it takes writes, and none would have to wait for a transaction.
+    pub fn leads_without_locks(&self) -> bool {
+        self.member.raft.takes_proposals() && self.writer.queue.participant.locks.are_none()
+    }
+
     /// Whether a strong read of any key may run at once.
     pub fn is_current(&self, core: &Core) -> bool {
         self.member.raft.lease_read(core.context()).is_some_and(|commit| commit <= self.reached())

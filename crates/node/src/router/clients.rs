@@ -19,6 +19,7 @@
 //! But a split changes which shard has a key: a request goes by new routes only when those before it that went by
 //! older ones are answered.
 
+mod joined;
 mod reads;
 #[cfg(test)]
 mod tests;
@@ -160,6 +161,10 @@ struct Client {
     last_forwarded: Option<u64>,
     /// The newest weak read that the replica of the databases here was given.
     last_local_read: Option<u64>,
+    /// It waits for a write that is [joined] with others, and its queue waits for that.
+    is_joined: bool,
+    /// It has had a request wait like that.
+    has_pipelined: bool,
 }
 
 /// A stamp that no replica has applied yet: only the leader will do.
@@ -221,7 +226,8 @@ impl Clients {
             self.blind.insert(request.conn, request.seq);
         }
         let client = self.clients.entry(request.conn).or_default();
-        if client.queue.is_empty() {
+        client.has_pipelined |= client.is_joined;
+        if client.queue.is_empty() && !client.is_joined {
             self.ready.push_back(request.conn);
         }
         client.queue.push_back(request);
@@ -676,7 +682,8 @@ impl Clients {
         self.blind.remove(&conn);
         self.ahead_of_replica.remove(&conn);
         if let Some(client) = self.clients.swap_remove(&conn) {
-            self.waiting -= client.queue.len() + client.in_flight.len();
+            self.waiting -=
+                client.queue.len() + client.in_flight.len() + usize::from(client.is_joined);
             self.ready.retain(|ready| *ready != conn);
         }
     }

@@ -36,6 +36,8 @@ pub(crate) enum Purpose {
     Listing(u64),
     /// A client's bulky request, with its size in bytes.
     Bulky(ConnId, u64, usize),
+    /// The lone writes of these clients, in this order.
+    Joint(Vec<(ConnId, u64)>),
     /// The outcome of a forwarded write.
     Inquiry(Inquiry),
     /// Nobody waits for the answer.

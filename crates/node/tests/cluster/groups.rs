@@ -83,6 +83,17 @@ fn two_writes_of_a_hot_key_never_share_a_version() {
 }
 
 #[test]
+fn the_requests_behind_a_joint_write_follow_it() {
+    let cluster = &mut Cluster::new(3, &Options::default());
+    cluster.set(1, "warm", "up");
+    let writes = lines(&[(2, "INCR a"), (3, "INCR b"), (2, "INCR a"), (2, "INCR a")]);
+    send_together(cluster, cluster.leader(), Bucket(0), &writes);
+    let counted = [(2, 1), (3, 1), (2, 2), (2, 3)].map(|(conn, n)| (conn, Value::Integer(n)));
+    assert_eq!(answers(cluster), counted);
+    assert_eq!(cluster.status(cluster.leader()).requests_waiting, 0);
+}
+
+#[test]
 fn joint_writes_of_a_leader_that_is_cut_off_are_all_answered_truthfully() {
     let cluster = &mut Cluster::new(3, &Options::default());
     cluster.set(1, "warm", "up");

@@ -42,10 +42,10 @@ pub(super) fn store(
     cx.data.write(cx.core, stamp, changes);
 }
 
-/// Gives each client its part of the answers to a joint command.
+/// Gives each client its part of the answers to a group.
 pub(super) fn answer_shares(core: &mut Core, shares: &[Share], reply: state::Reply) {
     let state::Reply::Kv(Outcome::Answers(answers)) = reply else {
-        unreachable!("a joint command has no condition and never blocks")
+        unreachable!("a group has no condition and never blocks")
     };
     let mut answers = answers.into_iter();
     for Share { origin, ops, .. } in shares {

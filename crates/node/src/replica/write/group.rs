@@ -104,7 +104,7 @@ pub(super) fn take_group(cx: &Context, on: &mut Drafting) -> Option<Group> {
 }
 
 /// Whether a command has nothing to wait for, and no blocked command to wake.
-pub(super) fn is_free(cx: &Context, queue: &Queue, next: &Proposal) -> bool {
+fn is_free(cx: &Context, queue: &Queue, next: &Proposal) -> bool {
     let Command::Kv(batch) = &next.command else { return false };
     let (participant, me) = (&queue.participant, cx.core.me);
     !queue.fenced.contains(next.origin)

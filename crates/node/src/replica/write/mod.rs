@@ -8,7 +8,6 @@
 //! | `queue`, `paced`, `deferred`, `fenced` | the commands that are not in the log yet |
 //! | `draft`, `upload` | the next entry, and one that is logged in parts |
 //! | `executor`, `compute`, `group`, `sweep` | commands that the leader executes before it logs their changes |
-//! | `joint` | simple writes of several clients that become one command |
 //! | `evict` | writes to caches that are full, and the keys that an eviction must spare |
 //! | `in_flight` | the proposed entries, until their clients are answered |
 
@@ -20,7 +19,6 @@ mod executor;
 mod fenced;
 mod group;
 pub mod in_flight;
-mod joint;
 pub mod paced;
 mod queue;
 mod sweep;
@@ -311,9 +309,6 @@ fn fill(cx: &mut Context, on: &mut Drafting) {
         if !on.queue.ready.front().is_some_and(takes) || on.queue.halt.is_some() || *on.budget == 0
         {
             return;
-        }
-        if joint::join_writes(cx, on) {
-            continue;
         }
         if let Some(group) = group::take_group(cx, on) {
             group::compute_group(cx, on, group);

@@ -1,0 +1,111 @@
+//! Joins the lone `SET`s and `INCR`s of a turn's clients into one request.
+//!
+//! Routing, logging and answering a request cost more than the `SET` in it does. A write is *lone* if its
+//! connection waits for nothing else, so it has no earlier request to follow. Later requests of that
+//! connection stay queued until it is answered, and a connection that had one is never joined again.
+//!
+//! The writes of a request share a version, so they are of different keys. They are of one database,
+//! because a full cache refuses a whole request. Only the leader joins them, and only while no key is
+//! locked, so that none waits for another one's lock.
+
+use super::Node;
+use crate::core::shard_ids::KV;
+use crate::tasks::Purpose;
+use api::{Answer, Call, Reply, Request};
+use base::time::MILLISECOND;
+use base::{ConnId, Failure, Key, Stamp};
+use state::kv::{self, Batch, Bucket, KeyFilter, Op, Outcome};
+
+/// So many keys are still told apart by a [`KeyFilter`].
+const WRITES_MAX: usize = 96;
+/// A larger write gains little.
+const WRITE_BYTES_MAX: usize = 1 << 10;
+/// The writes get the deadline of the first, which is at most so far from their own.
+const DEADLINES_APART_NS: u64 = 10 * MILLISECOND;
+
+/// The database, the key and the operation of a request that is one small `SET` or `INCR`.
+fn simple_write(request: &Request) -> Option<(Bucket, &Key, &Op)> {
+    let Call::Kv(Batch { conditions, ops }) = &request.call else { return None };
+    let ([], [(bucket, op)]) = (&conditions[..], &ops[..]) else { return None };
+    let (key, value_bytes) = match op {
+        Op::Set { key, value, old: false, .. } => (key, value.len()),
+        Op::Add(key, _) => (key, 0),
+        _ => return None,
+    };
+    (bucket.is_database() && key.len() + value_bytes <= WRITE_BYTES_MAX)
+        .then_some((*bucket, key, op))
+}
+
+impl Node {
+    /// Whether a new request is a lone write. Its connection then counts as waiting for it.
+    pub(super) fn is_lone_write(&mut self, request: &Request) -> bool {
+        let Some((bucket, _, op)) = simple_write(request) else { return false };
+        kv::check_op(bucket, op, &self.core.options.limits).is_ok()
+            && !self.core.cached.has(request.conn)
+            && self.router.clients.join(request.conn)
+    }
+
+    /// Dispatches the lone writes of this turn, in as few requests as possible.
+    pub(super) fn dispatch_lone_writes(&mut self, writes: &mut Vec<Request>) {
+        let may_join = !self.core.stopping
+            && !self.core.traces.any()
+            && self.skew.is_none()
+            && self.store.replicas.get(&KV).is_some_and(|it| it.leads_without_locks());
+        self.core.work.requests += writes.len();
+        let mut writes = writes.drain(..);
+        while let Some(first) = writes.as_slice().first() {
+            let (until, count) =
+                (first.deadline, if may_join { joinable(writes.as_slice()) } else { 1 });
+            if count == 1 {
+                let request = writes.next().expect("it was just seen");
+                if self.router.clients.take_alone(&request) {
+                    self.dispatch_now(request);
+                }
+                continue;
+            }
+            let (mut members, mut ops) = (Vec::with_capacity(count), Vec::with_capacity(count));
+            for Request { conn, seq, call, .. } in writes.by_ref().take(count) {
+                let Call::Kv(mut batch) = call else { unreachable!("it is a simple write") };
+                ops.append(&mut batch.ops);
+                members.push((conn, seq));
+            }
+            let call = Call::Kv(Batch { conditions: Vec::new(), ops });
+            self.with_tasks(|_, cx| cx.send(KV, until, call, Purpose::Joint(members)));
+        }
+    }
+
+    /// Gives each client its part of the answer, which has seen the databases up to `at`.
+    pub(super) fn joint_answered(
+        &mut self,
+        members: Vec<(ConnId, u64)>,
+        result: Result<Reply, Failure>,
+        at: Stamp,
+    ) {
+        let (mut answers, failure) = match result {
+            Ok(Reply::Kv(Outcome::Answers(answers))) => (answers.into_iter(), Failure::Unknown),
+            other => (Default::default(), other.err().unwrap_or(Failure::Unknown)),
+        };
+        for (conn, seq) in members {
+            let result = match answers.next() {
+                Some(answer) => Ok(Reply::Kv(Outcome::Answers(vec![answer]))),
+                None => Err(failure.clone()),
+            };
+            if self.router.clients.leave(conn, at) {
+                self.core.answer(Answer { conn, seq, more: false, result });
+            }
+        }
+    }
+}
+
+/// How many of the first writes may share a request; at least one.
+fn joinable(writes: &[Request]) -> usize {
+    let (mut keys, mut database, first) = (KeyFilter::default(), None, writes[0].deadline);
+    let joins = |write: &&Request| {
+        simple_write(write).is_some_and(|(bucket, key, _)| {
+            *database.get_or_insert(bucket) == bucket
+                && write.deadline.0.abs_diff(first.0) <= DEADLINES_APART_NS
+                && keys.insert(key)
+        })
+    };
+    writes.iter().take(WRITES_MAX).take_while(joins).count()
+}
