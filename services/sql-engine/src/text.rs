@@ -28,7 +28,7 @@ pub fn quote_string(text: &str) -> String {
 
 /// A hexadecimal literal.
 pub fn hex(bytes: &[u8]) -> String {
-    format!("0x{}", ::hex::encode_upper(bytes))
+    format!("0x{}", hex_simd::encode_to_string(bytes, hex_simd::AsciiCase::Upper))
 }
 
 /// A name as a part of a rule, in which it can hold no separator and no wildcard.

@@ -20,7 +20,7 @@ pub fn statements(name: &str, saved: &str) -> (String, &'static str) {
         ));
     }
     // The session may have any `sql_mode`, which decides what a backslash means.
-    let digits = hex::encode(saved.as_bytes());
+    let digits = hex_simd::encode_to_string(saved.as_bytes(), hex_simd::AsciiCase::Lower);
     let set = format!("SET underpin_authors = CONVERT(X'{digits}' USING utf8mb4); ");
     (set, "SET underpin_authors = ''; ")
 }

@@ -166,7 +166,7 @@ impl Column {
             _ if bytes.iter().all(is_plain) => format!("'{}'", text()),
             other => {
                 let start = if is_binary(other) { "X'" } else { "_utf8mb4 X'" };
-                format!("{start}{}'", hex::encode_upper(bytes))
+                format!("{start}{}'", hex_simd::encode_to_string(bytes, hex_simd::AsciiCase::Upper))
             }
         }
     }

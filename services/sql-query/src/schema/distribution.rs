@@ -76,13 +76,13 @@ impl Key {
 
 impl From<String> for Key {
     fn from(digits: String) -> Key {
-        Key(hex::decode(digits).unwrap_or_default())
+        Key(hex_simd::decode_to_vec(digits).unwrap_or_default())
     }
 }
 
 impl From<Key> for String {
     fn from(key: Key) -> String {
-        hex::encode(key.0)
+        hex_simd::encode_to_string(key.0, hex_simd::AsciiCase::Lower)
     }
 }
 

@@ -24,7 +24,9 @@ pub fn portable(sql: &[u8], mode: SqlMode) -> Result<String> {
             Token::SingleQuotedString(string) if mode.has(SqlMode::NO_BACKSLASH_ESCAPES) => {
                 format!("'{}'", string.replace('\\', "\\\\").replace('\'', "''"))
             }
-            Token::ByteString(bytes) => format!(" x'{}'", hex::encode(bytes)),
+            Token::ByteString(bytes) => {
+                format!(" x'{}'", hex_simd::encode_to_string(bytes, hex_simd::AsciiCase::Lower))
+            }
             _ => continue,
         };
         text.extend_from_slice(&sql[copied..range.start]);

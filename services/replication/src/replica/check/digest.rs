@@ -124,7 +124,15 @@ impl Layout {
             let value = value.as_ref().map_or("NULL".into(), |bytes| {
                 let text = str::from_utf8(bytes).ok().filter(|it| !it.contains(char::is_control));
                 let start = &bytes[..bytes.len().min(32)];
-                text.map_or_else(|| format!("0x{}", hex::encode(start)), |it| format!("{it:.64}"))
+                text.map_or_else(
+                    || {
+                        format!(
+                            "0x{}",
+                            hex_simd::encode_to_string(start, hex_simd::AsciiCase::Lower)
+                        )
+                    },
+                    |it| format!("{it:.64}"),
+                )
             });
             format!("{}={value}", self.names[*at])
         };
