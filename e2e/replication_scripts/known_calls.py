@@ -13,7 +13,7 @@ from random import Random
 import known_values as values
 import pymysql
 
-LIST = Path(__file__).parent / "../../services/sql-engine/src/binlog/known.txt"
+LIST = Path(__file__).parent / "../../services/sql/sql-engine/src/binlog/known.txt"
 INFIX = "= <> < <= > >= <=> + - * / % div & | ^ << >> xor like regexp rlike".split()
 # The forms that are not those of a function, by the number of their arguments.
 FORMS = {

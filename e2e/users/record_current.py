@@ -3,7 +3,7 @@
     python record_current.py PORT NAME FOLDER
 
 The server at PORT is emptied. NAME is redis-7.4, redis-8 or valkey-9, and FOLDER is
-crates/gateway/tests/current. crates/gateway/tests/gateway/current.rs describes the files.
+crates/core/gateway/tests/current. crates/core/gateway/tests/gateway/current.rs describes the files.
 """
 
 import sys

@@ -9,9 +9,9 @@ use std::process::{Command, Stdio};
 
 /// Tests to run: a crate's folder, the root file of a test program in it, and a filter on their names.
 const SUITES: [(&str, &str, &str); 3] = [
-    ("crates/host", "src/lib.rs", "memory::reuse::"),
-    ("crates/lua", "src/lib.rs", ""),
-    ("crates/lua", "tests/lua/main.rs", ""),
+    ("crates/platform/host", "src/lib.rs", "memory::reuse::"),
+    ("crates/core/lua", "src/lib.rs", ""),
+    ("crates/core/lua", "tests/lua/main.rs", ""),
 ];
 
 /// Only definite leaks count, because the standard library keeps some blocks until the process ends.

@@ -1,4 +1,4 @@
-//! `underpin bench`. The load generator is the crate `benchmark`.
+//! `underpin bench`. The load generator is the crate `loadgen`.
 
 use crate::cli::Done;
 use crate::connect::Connect;
@@ -15,7 +15,7 @@ use std::sync::{Arc, mpsc};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    plan: benchmark::Args,
+    plan: loadgen::Args,
     #[command(flatten)]
     connect: Connect,
 }
@@ -28,5 +28,5 @@ pub fn run(args: &Args) -> Done {
         flag.store(true, Relaxed)
     })?;
     let http = Arc::new(Session::new(redis.clone()));
-    benchmark::run(&args.plan, &benchmark::Target { redis, http, interrupted })
+    loadgen::run(&args.plan, &loadgen::Target { redis, http, interrupted })
 }

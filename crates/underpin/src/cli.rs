@@ -9,9 +9,9 @@ use crate::{
     ring, secrets, server, shard, status, traces, tree, upgrade, usage, users,
 };
 use clap::{FromArgMatches, Parser, Subcommand};
+use data_tools::{archive, backup, redis};
 use sql::saved_binlog;
 use std::process::ExitCode;
-use tools::{archive, backup, redis};
 
 pub use cmdline::Done;
 

@@ -1,14 +1,14 @@
-//! `underpin import`: a MySQL is copied by the SQL service, a Kafka by its own, and everything else by `tools`.
+//! `underpin import`: a MySQL is copied by the SQL service, a Kafka by its own, and everything else by `data-tools`.
 
 use crate::cli::Done;
 use crate::report::{Exit, Failed};
 use crate::signals::{self, Hangups};
 use cmdline::remote::Remote;
+use data_tools::redis::Import;
 use std::cell::Cell;
 use std::io::Write;
 use std::sync::Mutex;
 use std::sync::mpsc::channel;
-use tools::redis::Import;
 
 /// Runs the command.
 pub fn run(args: &Import) -> Done {
@@ -30,7 +30,7 @@ pub fn run(args: &Import) -> Done {
             misplaced("--topics, --source-registry and --source-mechanism are only for Kafka")
         }
         _ if args.accept_uncertain => misplaced("--accept-uncertain is only for MySQL and Kafka"),
-        _ => tools::redis::import(args),
+        _ => data_tools::redis::import(args),
     }
 }
 

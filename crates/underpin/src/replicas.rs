@@ -5,7 +5,7 @@ use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
 use crate::table::Table;
 use client::{Client, Command, Value};
-use tools::backup::Replicas;
+use data_tools::backup::Replicas;
 
 /// Show or change the number of replicas, for the cluster or for one bucket
 ///

@@ -41,7 +41,7 @@ pub struct Locate {
     /// The key, which need not exist
     key: String,
     #[command(flatten)]
-    common: tools::kv::Common,
+    common: data_tools::kv::Common,
 }
 
 #[derive(Debug, clap::Args)]

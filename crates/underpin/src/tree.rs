@@ -34,9 +34,9 @@ pub enum Verb {
     /// The servers must allow all four-letter words: [zookeeper] words = "all".
     Watches(Connect),
     /// Copy znodes from a ZooKeeper into the cluster
-    Import(tools::tree::Import),
+    Import(data_tools::tree::Import),
     /// Copy znodes from the cluster into a ZooKeeper
-    Export(tools::tree::Export),
+    Export(data_tools::tree::Export),
 }
 
 #[derive(Debug, clap::Args)]
@@ -127,8 +127,8 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Stat(args) => stat(args),
         Verb::Sessions(connect) => put(connect.word("dump")?.trim_end()),
         Verb::Watches(connect) => put(connect.word("wchc")?.trim_end()),
-        Verb::Import(args) => tools::tree::import(args),
-        Verb::Export(args) => tools::tree::export(args),
+        Verb::Import(args) => data_tools::tree::import(args),
+        Verb::Export(args) => data_tools::tree::export(args),
     }
 }
 

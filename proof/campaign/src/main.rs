@@ -1,6 +1,6 @@
 //! Runs simulated clusters by the thousand: `cargo xtask sim --help`.
 //!
-//! The simulator (`crates/sim`) is pure: a seed in, a report out. This program gives it seeds, on as
+//! The simulator (`crates/core/sim`) is pure: a seed in, a report out. This program gives it seeds, on as
 //! many threads as are wanted, and records the results: what failed, shrunk to a script that a person can
 //! read ([`sim::shrink`]), and what was seen of all that should be seen (`record`). `twice` compares
 //! two processes, since a seed that is not the same run everywhere proves nothing.

@@ -42,7 +42,7 @@ fn run_twice(seeds: u64, raft_seeds: u64) {
 
 #[test]
 fn a_script_is_run_as_it_is_written() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/sim/scripts/");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/core/sim/scripts/");
     let script = format!("{folder}a-vote-that-is-not-written.txt");
     let (succeeded, printed) = campaign(&["--quiet", "--script", &script]);
     assert!(

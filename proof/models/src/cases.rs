@@ -6,8 +6,8 @@
 
 use crate::invariant::{Invariant, Mark};
 use crate::world::{Bounds, Budget, Mutation, Time};
+use algorithms::raft::Change;
 use base::ReplicaId;
-use protocols::raft::Change;
 
 /// Steps for every change: two to three seconds.
 const SMALL: usize = 400_000;

@@ -3,8 +3,8 @@
 use crate::invariant::{Invariant, Mark};
 use crate::node::{Disk, Node};
 use crate::turn::Turn;
+use algorithms::raft::{Body, Message, Raft, Role};
 use base::{Index, Membership, NodeId, ReplicaId, Term};
-use protocols::raft::{Body, Message, Raft, Role};
 use std::collections::BTreeMap;
 
 impl Turn<'_> {

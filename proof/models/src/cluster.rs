@@ -6,9 +6,9 @@ use crate::node::{Disk, Machine, Node};
 use crate::shared::{Pool, Shared};
 use crate::turn::{Turn, is_due, started};
 use crate::world::{Bounds, Clock, Mutation, Packet, Time, World};
+use algorithms::liveness::{self, SupportEpoch};
+use algorithms::raft::{Body, Options, Role};
 use base::{LogStart, Membership, NodeId, Random, ReplicaId};
-use protocols::liveness::{self, SupportEpoch};
-use protocols::raft::{Body, Options, Role};
 use stateright::{Model, Property};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -285,7 +285,7 @@ impl Cluster {
                 turn.call(*id, |raft, ctx, effects| {
                     raft.propose_membership(ctx, change)?;
                     raft.flush(ctx, effects);
-                    Ok::<(), protocols::raft::ProposeError>(())
+                    Ok::<(), algorithms::raft::ProposeError>(())
                 })
                 .ok()?;
             }

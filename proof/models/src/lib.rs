@@ -3,7 +3,7 @@
 //! A test shows one way through a protocol and the simulator thousands; a model checker takes them
 //! all, as long as the cluster is small: three replicas, a crash, two leaders, a handful of ticks.
 //! What it explores is not a description of our Raft but our Raft: a state of the model holds the
-//! very [`protocols::raft::Raft`] and [`protocols::liveness::Liveness`] values, which are made for
+//! very [`algorithms::raft::Raft`] and [`algorithms::liveness::Liveness`] values, which are made for
 //! it (`Clone + Eq + Hash`, timers as data, no I/O), and a step calls one of them.
 //!
 //! ```text

@@ -1,10 +1,10 @@
 //! One node of a model: the very cores, a disk, and the little that a node does around them.
 
 use crate::shared::digest;
+use algorithms::liveness::Liveness;
+use algorithms::raft::{Raft, ReadId};
 use base::codec::Reader;
 use base::{Entry, EntryKind, HardState, Index, LogStart, Membership, Term};
-use protocols::liveness::Liveness;
-use protocols::raft::{Raft, ReadId};
 use std::collections::{BTreeSet, VecDeque};
 
 /// A node with one replica.

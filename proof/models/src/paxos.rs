@@ -1,11 +1,11 @@
-//! Agreement without a leader ([`protocols::paxos`]): every behaviour of a few proposers and acceptors, with
+//! Agreement without a leader ([`algorithms::paxos`]): every behaviour of a few proposers and acceptors, with
 //! messages that are lost, doubled and late.
 //!
 //! Each proposer appends its number to the value. A message that was sent stays under way for ever, so
 //! whatever order, doubling and loss there can be is among the behaviours.
 
+use algorithms::paxos::{Acceptor, Ballot, Fate, Register, newest};
 use base::Bytes;
-use protocols::paxos::{Acceptor, Ballot, Fate, Register, newest};
 use stateright::{Model, Property};
 use std::collections::BTreeSet;
 

@@ -5,11 +5,11 @@ use crate::invariant::{Committed, Invariant, Mark, Truth, quorum_has};
 use crate::node::{Disk, Machine, Node, Write, membership_in};
 use crate::shared::Shared;
 use crate::world::{Mutation, Packet, World};
+use algorithms::clock::Reading;
+use algorithms::liveness::{self, Liveness};
+use algorithms::raft::{Body, Context, Effect, Input, Message, Raft, Restored, Role};
 use base::log::EntryKind;
 use base::{Index, LogStart, Membership, Mono, NodeId, ReplicaId, Term, Time, Wall};
-use protocols::clock::Reading;
-use protocols::liveness::{self, Liveness};
-use protocols::raft::{Body, Context, Effect, Input, Message, Raft, Restored, Role};
 use std::collections::{BTreeSet, VecDeque};
 
 /// What a clock shows before the first step.

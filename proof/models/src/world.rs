@@ -3,9 +3,9 @@
 use crate::invariant::Truth;
 use crate::node::{Machine, Node};
 use crate::shared::Shared;
+use algorithms::liveness;
+use algorithms::raft::{Change, Message};
 use base::{Index, NodeId, ReplicaId};
-use protocols::liveness;
-use protocols::raft::{Change, Message};
 
 /// A state of the whole cluster. Node `n` hosts replica `n` and nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

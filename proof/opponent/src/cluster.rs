@@ -9,9 +9,9 @@
 use crate::differences::{Differences, InjectedBug};
 use crate::ours::{self, Letter, Ours};
 use crate::theirs::{self, Theirs};
+use algorithms::raft::Options;
 use base::Random;
 use base::time::MILLISECOND;
-use protocols::raft::Options;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How long both clusters get after an action: support, an election and a second one.

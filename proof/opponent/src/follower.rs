@@ -6,8 +6,8 @@ use crate::history::{History, LISTENER, VOTERS};
 use crate::ours::{self, Ours};
 use crate::theirs::{self, Theirs};
 use crate::words::{Answered, Asked};
+use algorithms::raft::Options;
 use base::Random;
-use protocols::raft::Options;
 
 /// Elections by timeout do not happen here.
 pub fn patient() -> Options {

@@ -5,8 +5,8 @@ use crate::differences::{Differences, InjectedBug};
 use crate::ours::{self, BRISK_NS, Ours};
 use crate::theirs::{self, Theirs};
 use crate::words::{Asked, Content, Entry, Held, Position};
+use algorithms::raft::Options;
 use base::Random;
-use protocols::raft::Options;
 
 const ME: u64 = 1;
 

@@ -1,6 +1,11 @@
 //! Our core with a disk, a clock and a state machine that is a list of values.
 
 use crate::words::{Answered, Asked, Content, Entry, Held, Position};
+use algorithms::clock::Reading;
+use algorithms::liveness::{self, Liveness};
+use algorithms::raft::{
+    self, Body, Change, Context, Effect, Input, Message, Options, Raft, Restored, Role,
+};
 use base::codec::Reader;
 use base::time::{MILLISECOND, SECOND};
 use base::{
@@ -8,11 +13,6 @@ use base::{
     Term, Time, Wall,
 };
 use bytes::Bytes;
-use protocols::clock::Reading;
-use protocols::liveness::{self, Liveness};
-use protocols::raft::{
-    self, Body, Change, Context, Effect, Input, Message, Options, Raft, Restored, Role,
-};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What a crash leaves.

@@ -16,12 +16,12 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub struct Client {
     pub session: Arc<dyn Session>,
-    pub files: fs::Client,
+    pub files: files_client::Client,
 }
 
 impl Client {
     pub fn new(session: Arc<dyn Session>) -> Client {
-        Client { files: fs::Client::new(Arc::clone(&session)), session }
+        Client { files: files_client::Client::new(Arc::clone(&session)), session }
     }
 
     pub fn submit(&self, submission: &Submission) -> Result<Job, Failed> {

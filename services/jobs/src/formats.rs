@@ -2,7 +2,7 @@
 //!
 //! The Python package has the same list, in `underpin/jobs/_formats.py`.
 
-use fs::Url;
+use files_client::Url;
 use regex::bytes::{RegexSet, RegexSetBuilder};
 use std::io::{self, Cursor, Read};
 use std::sync::LazyLock;

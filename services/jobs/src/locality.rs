@@ -24,7 +24,7 @@ pub type Nearness = (u8, u8);
 
 impl Locations {
     /// Asks where the splits are. The result is empty if that makes no difference between them.
-    pub fn find(client: &fs::Client, splits: &[Vec<Piece>]) -> io::Result<Locations> {
+    pub fn find(client: &files_client::Client, splits: &[Vec<Piece>]) -> io::Result<Locations> {
         if splits.len() < 2 {
             return Ok(Locations::default());
         }
@@ -47,7 +47,7 @@ impl Locations {
     }
 }
 
-fn shares(client: &fs::Client, split: &[Piece]) -> io::Result<Vec<(u64, u8)>> {
+fn shares(client: &files_client::Client, split: &[Piece]) -> io::Result<Vec<(u64, u8)>> {
     let mut largest: Vec<&Piece> = split.iter().collect();
     largest.sort_by_key(|piece| Reverse(piece.bytes()));
     largest.truncate(PIECES_MAX);

@@ -1,7 +1,7 @@
 //! The JSON between workers and nodes, below `/v1/jobs`.
 
 use crate::job::{Attempt, Ended, Job, Phase};
-use fs::Url;
+use files_client::Url;
 use serde::{Deserialize, Serialize};
 
 /// A worker asks for a task.

@@ -4,7 +4,7 @@
 use crate::engine::{Control, LineReader, Lines, Partitioner, Program, Side};
 use crate::formats;
 use crate::job::TASKS_MAX;
-use fs::{Client, Object, Reader, Url};
+use files_client::{Client, Object, Reader, Url};
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read};
 

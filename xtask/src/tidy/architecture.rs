@@ -1,8 +1,8 @@
 //! Every path and every symbol that `ARCHITECTURE.md` names exists.
 //!
 //! A code span is a path if it has a slash or a file's ending (looked up from the root and from
-//! `crates/`), and a symbol if it is `CamelCase`, `called()` or has `::` between its parts. Other
-//! spans, commands and words, are not looked at.
+//! `crates/` and its groups), and a symbol if it is `CamelCase`, `called()` or has `::` between its
+//! parts. Other spans, commands and words, are not looked at.
 
 use super::{Problem, Source, has, markdown};
 
@@ -31,13 +31,15 @@ pub fn is_path(span: &str) -> bool {
     characters && !span.starts_with('/') && (span.contains('/') || ending)
 }
 
-/// Whether a path exists, from the root, in `crates/` or as a crate's source.
+/// Whether a path exists, from the root, in `crates/` or one of its groups, or as a crate's source.
 pub fn path_exists(span: &str, paths: &[String]) -> bool {
     let inside = match span.split_once('/') {
-        Some((room, rest)) => format!("crates/{room}/src/{rest}"),
-        None => format!("crates/{span}"),
+        Some((room, rest)) => format!("{room}/src/{rest}"),
+        None => span.to_owned(),
     };
-    has(paths, span) || has(paths, &format!("crates/{span}")) || has(paths, &inside)
+    let is_in =
+        |group: &&str| [span, inside.as_str()].iter().any(|it| has(paths, &format!("{group}{it}")));
+    has(paths, span) || super::GROUPS.iter().any(is_in)
 }
 
 /// Whether a code span is meant as a symbol.
@@ -104,16 +106,16 @@ mod tests {
 
     fn problems(text: &str) -> Vec<String> {
         let sources = [Source::new(
-            "crates/node/src/api.rs",
+            "crates/core/node/src/api.rs",
             "/// Doc\npub struct Request;\npub enum Call {\n    Walk,\n}\nimpl Request { pub(crate) async fn send(&self) {} }\n",
         )];
-        let paths = ["crates/node/src/api.rs".to_string(), "docs/status.md".to_string()];
+        let paths = ["crates/core/node/src/api.rs".to_string(), "docs/status.md".to_string()];
         check(text, &paths, &sources).iter().map(Problem::to_string).collect()
     }
 
     #[test]
     fn what_exists_passes() {
-        let text = "`node/src/api.rs`, `node/api.rs`, `crates/node`, `Request`, `Request::send`, `send()`, `Call::Walk`, `SET k v`, `meta`, `base`";
+        let text = "`node/src/api.rs`, `node/api.rs`, `crates/core/node`, `Request`, `Request::send`, `send()`, `Call::Walk`, `SET k v`, `meta`, `base`";
         assert_eq!(problems(text), [""; 0]);
     }
 

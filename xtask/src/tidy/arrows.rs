@@ -1,6 +1,6 @@
 //! Which crate may use which.
 //!
-//! A crate uses only crates above it, and fewer than that: `protocols`, `storage` and `wire` never
+//! A crate uses only crates above it, and fewer than that: `algorithms`, `storage` and `wire` never
 //! see each other, nor do `gateway` and `runtime`; `sim` sees neither `runtime`, `web` nor `client`.
 //! Every allowed arrow is listed here; a test that needs another one is a reason to talk.
 
@@ -9,28 +9,28 @@ use super::{Problem, Source, manifest};
 /// Each crate with all that it may use, top down.
 pub const ALLOWED: &[(&str, &[&str])] = &[
     ("base", &[]),
-    ("protocols", &["base"]),
-    ("partition", &["base"]),
-    ("storage", &["base", "partition"]),
+    ("algorithms", &["base"]),
+    ("topic-log", &["base"]),
+    ("storage", &["base", "topic-log"]),
     ("wire", &["base"]),
-    ("handle", &["base", "partition"]),
+    ("handle", &["base", "topic-log"]),
     ("resp-client", &["base", "wire", "handle"]),
     // A layer knows the async RESP client and nothing else. The tests of each world run this one.
     ("layer", &["resp-client"]),
     ("lua", &["base"]),
-    ("state", &["base", "partition", "protocols", "lua"]),
-    ("api", &["base", "partition", "protocols", "state"]),
+    ("state", &["base", "topic-log", "algorithms", "lua"]),
+    ("api", &["base", "topic-log", "algorithms", "state"]),
     ("adapter", &["base", "handle", "state", "api"]),
     ("resources", &[]),
     ("kit", &["base", "handle", "resp-client", "resources"]),
-    ("node", &["base", "partition", "protocols", "storage", "wire", "state", "api"]),
+    ("node", &["base", "topic-log", "algorithms", "storage", "wire", "state", "api"]),
     ("gateway", &["base", "wire", "state", "api", "node"]),
     (
         "runtime",
         &["resources", "base", "storage", "wire", "handle", "resp-client", "state", "api", "node"],
     ),
     ("web", &["base", "wire", "state", "api", "node", "runtime", "kit"]),
-    ("client", &["base", "protocols", "wire", "handle", "resp-client"]),
+    ("client", &["base", "algorithms", "wire", "handle", "resp-client"]),
     ("cmdline", &["base", "client", "kit"]),
     (
         "host",
@@ -51,12 +51,12 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "kit",
         ],
     ),
-    ("tools", &["base", "wire", "protocols", "state", "client", "kit", "cmdline"]),
+    ("data-tools", &["base", "wire", "algorithms", "state", "client", "kit", "cmdline"]),
     ("lock", &["base", "client"]),
     ("participant", &["base", "client"]),
     ("coordinator", &["base", "handle", "kit", "sim"]),
     ("monitor", &["handle", "kit"]),
-    ("benchmark", &["client", "kit", "fs"]),
+    ("loadgen", &["client", "kit", "files-client"]),
     ("outbox", &["base", "client", "kit", "participant"]),
     ("thrift", &[]),
     ("rpc", &["base", "wire", "handle", "resp-client", "kit", "thrift"]),
@@ -67,8 +67,8 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ("rocketmq", &["base", "handle", "kit", "rpc", "topics", "sim"]),
     ("chunks", &["base", "handle", "resources", "sim"]),
     ("files", &["base", "handle", "kit", "chunks", "topics", "sim"]),
-    ("fs", &["base", "kit"]),
-    ("jobs", &["base", "handle", "kit", "fs", "sim"]),
+    ("files-client", &["base", "kit"]),
+    ("jobs", &["base", "handle", "kit", "files-client", "sim"]),
     ("sql-types", &["base", "resources"]),
     ("sql-query", &["resources", "kit", "sql-types", "sql-store"]),
     (
@@ -91,7 +91,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "base",
             "handle",
             "kit",
-            "replication",
+            "sql-replication",
             "sql-types",
             "sql-store",
             "sql-query",
@@ -105,7 +105,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "base",
             "handle",
             "kit",
-            "replication",
+            "sql-replication",
             "sql-types",
             "sql-store",
             "sql-query",
@@ -117,7 +117,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "handle",
             "kit",
-            "replication",
+            "sql-replication",
             "sql-types",
             "sql-store",
             "sql-query",
@@ -128,7 +128,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "sql-cli",
-        &["kit", "replication", "sql-types", "sql-store", "sql-query", "sql-engine", "sql-ddl"],
+        &["kit", "sql-replication", "sql-types", "sql-store", "sql-query", "sql-engine", "sql-ddl"],
     ),
     (
         "sql",
@@ -136,7 +136,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "base",
             "handle",
             "kit",
-            "replication",
+            "sql-replication",
             "sql-types",
             "sql-store",
             "sql-query",
@@ -149,16 +149,16 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "replication",
+        "sql-replication",
         &["base", "handle", "kit", "sql-types", "sql-store", "sql-query", "topics", "sim"],
     ),
-    ("balance", &["base", "protocols", "client", "kit", "cmdline"]),
-    ("lab", &["base", "protocols", "kit"]),
+    ("balance", &["base", "algorithms", "client", "kit", "cmdline"]),
+    ("lab", &["base", "algorithms", "kit"]),
     (
         "sim",
         &[
             "base",
-            "protocols",
+            "algorithms",
             "storage",
             "wire",
             "state",
@@ -184,7 +184,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "client",
             "cmdline",
             "host",
-            "tools",
+            "data-tools",
             "sim",
             "balance",
             "layer",
@@ -195,13 +195,13 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "coordinator",
             "outbox",
             "monitor",
-            "benchmark",
+            "loadgen",
             "schemas",
             "topics",
             "kafka",
             "rocketmq",
             "files",
-            "fs",
+            "files-client",
             "jobs",
             "sql",
         ],
@@ -216,9 +216,9 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
     // The same under libFuzzer; a workspace of its own.
     ("fuzz-targets", &["fuzz"]),
     // Beside the shipped crates: it explores two cores.
-    ("models", &["base", "protocols"]),
+    ("models", &["base", "algorithms"]),
     // A workspace of its own: it feeds one core beside raft-rs.
-    ("opponent", &["base", "protocols"]),
+    ("opponent", &["base", "algorithms"]),
     // Real tables for a few of the simulator's worlds come from here, since they are files.
     ("campaign", &["base", "storage", "sim"]),
     // The hot paths in one thread, to be counted.
@@ -306,9 +306,9 @@ mod tests {
     #[test]
     fn neighbours_do_not_see_each_other_even_in_tests() {
         for (name, dependency) in [
-            ("underpin-protocols", "storage"),
+            ("underpin-algorithms", "storage"),
             ("underpin-storage", "wire"),
-            ("underpin-wire", "protocols"),
+            ("underpin-wire", "algorithms"),
             ("underpin-gateway", "runtime"),
             ("underpin-runtime", "gateway"),
             ("underpin-sim", "runtime"),

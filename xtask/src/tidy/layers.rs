@@ -17,21 +17,21 @@ const AS_DOCUMENTED: &[&str] = &[];
 
 /// A crate's folder, a name, and the words of which a file's path must have one to use that name.
 const CONFINED: &[(&str, &str, &[&str])] = &[
-    ("crates/node/src/", "Node", &["node/"]),
-    ("services/sql-engine/src/", "replication::", &["replication", "binlog", "forward"]),
-    ("services/sql-ddl/src/", "replication::", &["replica_safety"]),
-    ("services/sql-admin/src/", "replication::", &["replication"]),
-    ("services/sql-cli/src/", "replication::", &["binlog"]),
+    ("crates/core/node/src/", "Node", &["node/"]),
+    ("services/sql/sql-engine/src/", "sql_replication::", &["replication", "binlog", "forward"]),
+    ("services/sql/sql-ddl/src/", "sql_replication::", &["replica_safety"]),
+    ("services/sql/sql-admin/src/", "sql_replication::", &["replication"]),
+    ("services/sql/sql-cli/src/", "sql_replication::", &["binlog"]),
 ];
 
 const FOLDERS: &[Layered] = &[
     Layered {
-        root: "crates/node/src/",
+        root: "crates/core/node/src/",
         prefix: "crate::",
         layers: &["core", "machine", "replica", "cluster", "router", "tasks", "control", "node"],
     },
     Layered {
-        root: "crates/state/src/",
+        root: "crates/core/state/src/",
         prefix: "crate::",
         layers: &[
             "progress",
@@ -53,7 +53,7 @@ const FOLDERS: &[Layered] = &[
         ],
     },
     Layered {
-        root: "crates/gateway/src/resp/",
+        root: "crates/core/gateway/src/resp/",
         prefix: "crate::resp::",
         layers: &[
             "surroundings",
@@ -67,7 +67,7 @@ const FOLDERS: &[Layered] = &[
         ],
     },
     Layered {
-        root: "crates/node/src/replica/",
+        root: "crates/core/node/src/replica/",
         prefix: "crate::replica::",
         layers: &[
             "timed",
@@ -96,7 +96,7 @@ const FOLDERS: &[Layered] = &[
             "pacing",
             "set",
             "rotation",
-            "journal",
+            "wal_batches",
             "flush",
             "disk_space",
             "segments",
@@ -105,29 +105,29 @@ const FOLDERS: &[Layered] = &[
             "open",
         ],
     },
-    Layered { root: "services/sql-store/src/", prefix: "crate::", layers: AS_DOCUMENTED },
+    Layered { root: "services/sql/sql-store/src/", prefix: "crate::", layers: AS_DOCUMENTED },
     Layered {
-        root: "services/sql-store/src/manager/",
+        root: "services/sql/sql-store/src/manager/",
         prefix: "crate::manager::",
         layers: AS_DOCUMENTED,
     },
     Layered {
-        root: "services/sql-store/src/manager/core/",
+        root: "services/sql/sql-store/src/manager/core/",
         prefix: "crate::manager::core::",
         layers: AS_DOCUMENTED,
     },
     Layered {
-        root: "services/replication/src/",
+        root: "services/sql/sql-replication/src/",
         prefix: "crate::",
         layers: &["gtid", "binlog", "identity", "elected_task", "source", "changefeed", "replica"],
     },
     Layered {
-        root: "services/replication/src/replica/",
+        root: "services/sql/sql-replication/src/replica/",
         prefix: "crate::replica::",
         layers: AS_DOCUMENTED,
     },
     Layered {
-        root: "services/sql-query/src/",
+        root: "services/sql/sql-query/src/",
         prefix: "crate::",
         layers: &[
             "stack",
@@ -156,7 +156,7 @@ const FOLDERS: &[Layered] = &[
             "partition",
         ],
     },
-    Layered { root: "services/sql-engine/src/", prefix: "crate::", layers: AS_DOCUMENTED },
+    Layered { root: "services/sql/sql-engine/src/", prefix: "crate::", layers: AS_DOCUMENTED },
 ];
 
 /// Checks every file below these folders, except for its tests.
@@ -255,7 +255,7 @@ mod tests {
         let table =
             "//! | `access`, `syntax` | |\n//! | `session`, `forward`, `query`, `execution` | |";
         let sources =
-            [Source::new(path, text), Source::new("services/sql-engine/src/lib.rs", table)];
+            [Source::new(path, text), Source::new("services/sql/sql-engine/src/lib.rs", table)];
         check(&sources).into_iter().map(|problem| problem.message).collect()
     }
 
@@ -263,33 +263,42 @@ mod tests {
     fn a_module_uses_only_earlier_ones() {
         let is_refused = |path, text| messages(path, text)[0].contains("may not use");
         assert!(
-            messages("services/sql-engine/src/query.rs", "use crate::{access, forward};")
+            messages("services/sql/sql-engine/src/query.rs", "use crate::{access, forward};")
                 .is_empty()
         );
         assert!(
             messages(
-                "services/sql-engine/src/session/a.rs",
+                "services/sql/sql-engine/src/session/a.rs",
                 "use crate::syntax::{load, replication};"
             )
             .is_empty()
         );
-        assert!(is_refused("services/sql-engine/src/query.rs", "use crate::{access, execution};"));
-        assert!(is_refused("crates/state/src/executor/a.rs", "use crate::redis::Call;"));
-        assert!(is_refused("crates/gateway/src/resp/conn/a.rs", "use crate::resp::server::a;"));
-        assert!(is_refused("crates/node/src/replica/write/mod.rs", "use super::read::Reader;"));
-        assert!(is_refused("crates/node/src/router/a.rs", "use crate::tasks::Tasks;"));
-        assert!(messages("crates/state/src/stray.rs", "")[0].contains("move it"));
+        assert!(is_refused(
+            "services/sql/sql-engine/src/query.rs",
+            "use crate::{access, execution};"
+        ));
+        assert!(is_refused("crates/core/state/src/executor/a.rs", "use crate::redis::Call;"));
+        assert!(is_refused(
+            "crates/core/gateway/src/resp/conn/a.rs",
+            "use crate::resp::server::a;"
+        ));
+        assert!(is_refused(
+            "crates/core/node/src/replica/write/mod.rs",
+            "use super::read::Reader;"
+        ));
+        assert!(is_refused("crates/core/node/src/router/a.rs", "use crate::tasks::Tasks;"));
+        assert!(messages("crates/core/state/src/stray.rs", "")[0].contains("move it"));
     }
 
     #[test]
     fn a_confined_name_stays_in_its_modules() {
         for (path, text, count) in [
-            ("crates/node/src/tasks/a.rs", "impl Node {}", 1),
-            ("crates/node/src/tasks/a.rs", "NodeId // Node", 0),
-            ("crates/node/src/node/a.rs", "impl Node {}", 0),
-            ("services/sql-ddl/src/a.rs", "use replication::{Query, row_key};", 1),
-            ("services/sql-ddl/src/a.rs", "::replication::row_key(table)", 1),
-            ("services/sql-ddl/src/replica_safety/a.rs", "replication::row_key(table)", 0),
+            ("crates/core/node/src/tasks/a.rs", "impl Node {}", 1),
+            ("crates/core/node/src/tasks/a.rs", "NodeId // Node", 0),
+            ("crates/core/node/src/node/a.rs", "impl Node {}", 0),
+            ("services/sql/sql-ddl/src/a.rs", "use sql_replication::{Query, row_key};", 1),
+            ("services/sql/sql-ddl/src/a.rs", "::sql_replication::row_key(table)", 1),
+            ("services/sql/sql-ddl/src/replica_safety/a.rs", "sql_replication::row_key(table)", 0),
         ] {
             assert_eq!(messages(path, text).len(), count, "{path}: {text}");
         }
@@ -298,10 +307,12 @@ mod tests {
     #[test]
     fn tests_and_the_folders_own_file_may_use_everything() {
         assert!(
-            messages("crates/state/src/users/a.rs", "mod tests {\nuse crate::redis;").is_empty()
+            messages("crates/core/state/src/users/a.rs", "mod tests {\nuse crate::redis;")
+                .is_empty()
         );
         assert!(
-            messages("crates/gateway/src/resp/mod.rs", "use crate::resp::dispatch;").is_empty()
+            messages("crates/core/gateway/src/resp/mod.rs", "use crate::resp::dispatch;")
+                .is_empty()
         );
     }
 }

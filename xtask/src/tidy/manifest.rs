@@ -61,7 +61,7 @@ fn is_dependencies(table: &str) -> bool {
     matches!(table.rsplit('.').next(), Some(last) if last.ends_with("dependencies"))
 }
 
-/// The folder in `{ path = "crates/base", … }`.
+/// The folder in `{ path = "crates/core/base", … }`.
 fn folder(value: &str) -> Option<String> {
     let after = value.split("path = \"").nth(1)?;
     Some(after.split('"').next()?.to_string())

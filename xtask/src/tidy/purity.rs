@@ -8,33 +8,36 @@ use super::{Problem, Source};
 /// The crates that know no clock, thread, socket or file. `storage` is one of them but for the
 /// modules in [`EXEMPT`].
 pub const PURE: &[&str] = &[
-    "base",
-    "protocols",
-    "storage",
-    "wire",
-    "lua",
-    "state",
-    "api",
-    "node",
-    "gateway",
-    "sim",
-    "partition",
-    "handle",
-    "resp-client",
-    "adapter",
+    "core/base",
+    "core/algorithms",
+    "core/storage",
+    "core/wire",
+    "core/lua",
+    "core/state",
+    "core/api",
+    "core/node",
+    "core/gateway",
+    "core/sim",
+    "core/topic-log",
+    "platform/handle",
+    "sdk/resp-client",
+    "platform/adapter",
 ];
 
 /// Files of pure crates that may lift a rule, each for its reason.
 pub const EXEMPT: &[(&str, &str)] = &[
-    ("crates/storage/src/disk/real.rs", "the one Disk that is made of files"),
-    ("crates/storage/src/tables/lsm/mod.rs", "it keeps the tables in a folder"),
-    ("crates/storage/src/tables/lsm/table.rs", "lsm-tree opens its own files there"),
-    ("crates/storage/src/tables/lsm/current.rs", "it reads and writes the list of those files"),
-    ("crates/storage/src/tables/lsm/reserve.rs", "the reserve is a file beside those"),
-    ("crates/storage/src/tables/full.rs", "a test of them on a file system that is full"),
-    ("crates/storage/src/tables/planner/terabyte.rs", "a test that times the planner"),
+    ("crates/core/storage/src/disk/real.rs", "the one Disk that is made of files"),
+    ("crates/core/storage/src/tables/lsm/mod.rs", "it keeps the tables in a folder"),
+    ("crates/core/storage/src/tables/lsm/table.rs", "lsm-tree opens its own files there"),
     (
-        "crates/storage/src/directory.rs",
+        "crates/core/storage/src/tables/lsm/current.rs",
+        "it reads and writes the list of those files",
+    ),
+    ("crates/core/storage/src/tables/lsm/reserve.rs", "the reserve is a file beside those"),
+    ("crates/core/storage/src/tables/full.rs", "a test of them on a file system that is full"),
+    ("crates/core/storage/src/tables/planner/terabyte.rs", "a test that times the planner"),
+    (
+        "crates/core/storage/src/directory.rs",
         "the lock that keeps a second process out is a real file's",
     ),
 ];
@@ -119,26 +122,29 @@ mod tests {
         copies[3].text.push(' ');
         let found = check(&copies);
         assert_eq!(found.len(), 1);
-        assert!(found[0].to_string().starts_with("crates/wire/clippy.toml: differs"));
+        assert!(found[0].to_string().starts_with("crates/core/wire/clippy.toml: differs"));
     }
 
     #[test]
     fn a_missing_copy_is_a_problem() {
         let mut copies = copies();
         copies.retain(|copy| !copy.path.contains("/node/"));
-        assert_eq!(check(&copies)[0].to_string().find("crates/node/clippy.toml: missing"), Some(0));
+        assert_eq!(
+            check(&copies)[0].to_string().find("crates/core/node/clippy.toml: missing"),
+            Some(0)
+        );
     }
 
     #[test]
     fn lifting_a_rule_is_a_problem_outside_of_the_list_and_of_tests() {
         let lift = "#![allow(clippy::disallowed_types)]\n";
         for (path, text, problems) in [
-            ("crates/node/src/turn.rs", lift.to_string(), 1),
-            ("crates/storage/src/disk/real.rs", lift.to_string(), 0),
-            ("crates/node/tests/scripts.rs", lift.to_string(), 0),
-            ("crates/node/src/turn/tests.rs", lift.to_string(), 0),
-            ("crates/node/src/turn.rs", format!("#[cfg(test)]\nmod tests {{\n{lift}}}\n"), 0),
-            ("crates/runtime/src/disk.rs", lift.to_string(), 0),
+            ("crates/core/node/src/turn.rs", lift.to_string(), 1),
+            ("crates/core/storage/src/disk/real.rs", lift.to_string(), 0),
+            ("crates/core/node/tests/scripts.rs", lift.to_string(), 0),
+            ("crates/core/node/src/turn/tests.rs", lift.to_string(), 0),
+            ("crates/core/node/src/turn.rs", format!("#[cfg(test)]\nmod tests {{\n{lift}}}\n"), 0),
+            ("crates/platform/runtime/src/disk.rs", lift.to_string(), 0),
         ] {
             let mut sources = copies();
             sources.push(Source::new(path, &text));

@@ -13,7 +13,7 @@ pub fn report(sources: &[Source]) -> String {
     for source in sources.iter().filter(|source| source.is_rust()) {
         let lines = source.text.lines().count();
         let path = &source.path;
-        let path = ["crates/", "proof/"].iter().find_map(|roof| path.strip_prefix(roof));
+        let path = super::GROUPS.iter().chain(&["proof/"]).find_map(|roof| path.strip_prefix(roof));
         let path = path.unwrap_or(&source.path);
         let room = crates.entry(path.split('/').next().unwrap_or_default()).or_default();
         *room = (room.0 + 1, room.1 + lines);
@@ -42,10 +42,10 @@ mod tests {
     #[test]
     fn long_files_are_listed() {
         let report = report(&[
-            Source::new("crates/base/src/lib.rs", &"x\n".repeat(501)),
+            Source::new("crates/core/base/src/lib.rs", &"x\n".repeat(501)),
             Source::new("xtask/src/main.rs", "x\n"),
         ]);
         assert!(report.contains("base              1     501"), "{report}");
-        assert!(report.ends_with("files over 500 lines: 1\n    501 crates/base/src/lib.rs\n"));
+        assert!(report.ends_with("files over 500 lines: 1\n    501 crates/core/base/src/lib.rs\n"));
     }
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Crates whose own assertions can be switched off.
-const CORES: &[&str] = &["protocols", "storage", "state", "node"];
+const CORES: &[&str] = &["algorithms", "storage", "state", "node"];
 
 /// What is copied.
 const PARTS: &[&str] = &[
@@ -141,8 +141,8 @@ pub fn broken(mutants: &[Mutant], said: &str) -> Vec<u32> {
 fn add_switch(files: &mut Files) -> Result<(), String> {
     let switch =
         files.get("proof/zoo/src/switch.rs").ok_or("proof/zoo/src/switch.rs is missing")?.clone();
-    files.insert("crates/base/src/zoo.rs".into(), switch);
-    let base = files.get_mut("crates/base/src/lib.rs").ok_or("base is missing")?;
+    files.insert("crates/core/base/src/zoo.rs".into(), switch);
+    let base = files.get_mut("crates/core/base/src/lib.rs").ok_or("base is missing")?;
     *base = base.replacen("pub mod time;", "pub mod time;\npub mod zoo;", 1);
     let runner =
         files.get_mut("proof/zoo/src/main.rs").ok_or("proof/zoo/src/main.rs is missing")?;
@@ -177,7 +177,7 @@ fn rename(files: &mut Files) {
 
 fn is_core(path: &str) -> bool {
     path.ends_with(".rs")
-        && CORES.iter().any(|core| path.starts_with(&format!("crates/{core}/src/")))
+        && CORES.iter().any(|core| path.starts_with(&format!("crates/core/{core}/src/")))
 }
 
 /// Assertions that can be switched off.

@@ -346,7 +346,7 @@ fn hunt(
 
 /// The test programs of the crates that mutants name, and of protocols, whose stories take no time.
 fn test_programs(mutants: &[Mutant]) -> Result<Vec<(String, PathBuf)>, String> {
-    let mut rooms: Vec<&str> = vec!["protocols"];
+    let mut rooms: Vec<&str> = vec!["algorithms"];
     rooms.extend(mutants.iter().flat_map(|mutant| mutant.tests.iter().map(String::as_str)));
     rooms.sort_unstable();
     rooms.dedup();
@@ -375,10 +375,11 @@ fn test_programs(mutants: &[Mutant]) -> Result<Vec<(String, PathBuf)>, String> {
 fn run_tests(mutant: &Mutant, programs: &[(String, PathBuf)]) -> Result<Vec<String>, String> {
     let mut failed = Vec::new();
     let named = |room: &String| {
-        mutant.tests.contains(room) || mutant.world == World::Raft && room == "protocols"
+        mutant.tests.contains(room) || mutant.world == World::Raft && room == "algorithms"
     };
     for (room, program) in programs.iter().filter(|(room, _)| named(room)) {
-        let folders = ["crates", "services"].map(|part| copy::folder().join(part).join(room));
+        let folders = ["crates/core", "services/sql", "services/topics", "services/files"]
+            .map(|part| copy::folder().join(part).join(room));
         let folder = folders.iter().find(|it| it.is_dir()).ok_or(format!("no crate is {room}"))?;
         let mut child = Command::new(program)
             .args(["--test-threads", "1"])

@@ -6,7 +6,7 @@
 //! wrong: a leader counts the copies of an older term's entry; a later leader may overwrite it
 //! world: raft
 //!
-//! file: crates/protocols/src/raft/replicate.rs
+//! file: crates/core/algorithms/src/raft/replicate.rs
 //! find:
 //!     self.log.term_at(held) == Some(self.term)
 //! put:

@@ -72,7 +72,7 @@ const VIOLATIONS: &[(&str, &str)] = &[
 #[test]
 fn every_rule_has_its_violation_here() {
     let repository = Repository::open();
-    let rules = purity::rules(repository.text("crates/base/clippy.toml"));
+    let rules = purity::rules(repository.text("crates/core/base/clippy.toml"));
     let rules: Vec<&str> = rules.into_iter().map(|(_, path)| path).collect();
     let violations: Vec<&str> = VIOLATIONS.iter().map(|(path, _)| *path).collect();
     assert_eq!(rules, violations, "the same rules in the same order");
@@ -86,7 +86,7 @@ fn clippy_catches_every_violation() {
     let manifest = "[package]\nname = \"impure\"\nedition = \"2024\"\n[workspace]\n\
                     [lints.clippy]\ndisallowed_types = \"deny\"\ndisallowed_methods = \"deny\"\n";
     fs::write(folder.join("Cargo.toml"), manifest).unwrap();
-    let rules = fs::read(xtask::root().join("crates/base/clippy.toml")).unwrap();
+    let rules = fs::read(xtask::root().join("crates/core/base/clippy.toml")).unwrap();
     fs::write(folder.join("clippy.toml"), rules).unwrap();
     // One violation a line, each in a module of its own; the last line breaks no rule.
     let mut source: String = VIOLATIONS

@@ -6,9 +6,9 @@ use crate::cli::Done;
 use crate::connect::duration;
 use crate::report::{Exit, Failed, put, say};
 use client::{Client, Command, Value};
+use data_tools::kv::{Common, Pair, key_object, walk};
 use std::io::{IsTerminal, Read, Write};
 use std::time::Duration;
-use tools::kv::{Common, Pair, key_object, walk};
 
 /// Read and write keys
 #[derive(Debug, clap::Subcommand)]
@@ -29,9 +29,9 @@ pub enum Verb {
     Scan(Scan),
     Watch(watch::Watch),
     /// Import keys from a file
-    Import(tools::kv::Import),
+    Import(data_tools::kv::Import),
     /// Export keys with their values
-    Export(tools::kv::Export),
+    Export(data_tools::kv::Export),
 }
 
 /// A client whose writes are carried out once, if that is wanted.
@@ -151,8 +151,8 @@ pub fn run(verb: &Verb) -> Done {
         Verb::Cas(args) => compare_and_set(args),
         Verb::Scan(args) => scan(args),
         Verb::Watch(args) => watch::run(args),
-        Verb::Import(args) => tools::kv::import(args),
-        Verb::Export(args) => tools::kv::export(args),
+        Verb::Import(args) => data_tools::kv::import(args),
+        Verb::Export(args) => data_tools::kv::export(args),
     }
 }
 

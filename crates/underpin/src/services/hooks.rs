@@ -5,7 +5,7 @@ use crate::cli::Done;
 use crate::connect::Connect;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use cmdline::remote::Remote;
-use tools::backup::Hooks;
+use data_tools::backup::Hooks;
 
 /// Waits until no service needs a draining node any more.
 pub fn wait_until_drained(connect: &Connect, node: u64) -> Done {

@@ -18,7 +18,7 @@ pub const ALL: &[Service] = &[
     kafka::SERVICE,
     rocketmq::SERVICE,
     files::SERVICE,
-    fs::SERVICE,
+    files_client::SERVICE,
     jobs::SERVICE,
     sql::SERVICE,
     monitor::SERVICE,

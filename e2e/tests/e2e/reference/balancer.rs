@@ -32,7 +32,7 @@ struct Field {
 }
 
 pub fn markdown() -> String {
-    let directories = ["services/balance/src/config", "crates/protocols/src/balance"];
+    let directories = ["crates/programs/balance/src/config", "crates/core/algorithms/src/balance"];
     let mut types = BTreeMap::new();
     for directory in directories.iter().rev() {
         types.extend(parse(&sources(Path::new(directory))));
@@ -58,7 +58,7 @@ pub fn markdown() -> String {
 
 /// The routes of the balancer's API, from the table in its module's documentation.
 fn api() -> String {
-    let source = sources(Path::new("services/balance/src/api"));
+    let source = sources(Path::new("crates/programs/balance/src/api"));
     let rows = source.lines().filter_map(|line| line.strip_prefix("//! |"));
     let rows: String = rows.map(|row| format!("|{row}\n")).collect();
     assert!(rows.contains("/v1/services"), "the balancer's API has no table of routes");

@@ -22,7 +22,10 @@ fn the_openapi_document_has_exactly_the_routes_that_exist() {
     let address = http_address(&dev);
     let document = document(address);
     // A router cannot list its routes, so the candidates come from the source.
-    let source = sources(Path::new("crates/web/src")) + &sources(Path::new("services"));
+    let source =
+        ["crates/platform/web/src", "crates/programs/balance", "crates/programs/lab", "services"]
+            .map(|folder| sources(Path::new(folder)))
+            .concat();
     let candidates = source.split(".route(").skip(1).filter_map(|call| {
         Some(call.trim_start().strip_prefix('"')?.split_once('"')?.0.replace("{*", "{"))
     });

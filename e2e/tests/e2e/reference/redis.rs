@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use underpin_e2e::cluster::Dev;
 use underpin_e2e::resp::{self, Reply};
 
-const DESCRIPTIONS: &str = "crates/gateway/src/resp/commands.md";
+const DESCRIPTIONS: &str = "crates/core/gateway/src/resp/commands.md";
 
 const INTRODUCTION: &str = "\
 Any Redis client can send these commands, for example with `execute_command` in redis-py or `call` \

@@ -36,7 +36,7 @@ pub mod wal;
 // The host of the gateway's own tests calls the crate by its full name.
 extern crate gateway as underpin_gateway;
 
-#[path = "../../../../crates/gateway/tests/gateway/host.rs"]
+#[path = "../../../../crates/core/gateway/tests/gateway/host.rs"]
 mod host;
 
 /// Takes arbitrary bytes; says whether they got past the first parse.

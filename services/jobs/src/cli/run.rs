@@ -10,7 +10,7 @@ use crate::job::{Outcome, Submission, TASKS_MAX};
 use crate::messages::Assignment;
 use crate::warnings;
 use crate::worker::Worker;
-use fs::Url;
+use files_client::Url;
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Remote, units};
 use std::path::PathBuf;

@@ -12,7 +12,7 @@ use crate::plan::{
     self, FORMAT, FORMAT_WITH_HADOOP_LINES, PLAN_NAME, Piece, Plan, ShippedFile, digest,
 };
 use crate::worker::Options;
-use fs::Client;
+use files_client::Client;
 use kit::cli::report::Failed;
 use std::io;
 use std::os::unix::fs::PermissionsExt;

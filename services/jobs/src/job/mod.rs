@@ -13,13 +13,13 @@
 mod tests;
 
 use crate::locality::{Locations, Nearness};
-use fs::Url;
+use files_client::Url;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The most map tasks and the most reducers: all parts and `_SUCCESS` are published by one rename.
-pub const TASKS_MAX: u32 = fs::client::RENAMES_MAX as u32 - 1;
+pub const TASKS_MAX: u32 = files_client::client::RENAMES_MAX as u32 - 1;
 /// How much of an attempt's standard error is kept.
 pub const STDERR_BYTES_MAX: usize = 4096;
 const COUNTERS_MAX: usize = 120;

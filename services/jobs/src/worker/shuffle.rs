@@ -9,7 +9,7 @@
 
 use crate::engine::{Control, LineReader, Source, write_line};
 use crate::plan::Counted;
-use fs::{Client, Reader, Url, Writer};
+use files_client::{Client, Reader, Url, Writer};
 use std::io::{self, BufWriter, Write};
 use std::ops::Range;
 

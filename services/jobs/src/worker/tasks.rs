@@ -6,7 +6,7 @@ use crate::job::Phase;
 use crate::messages::{Assignment, TaskOutput};
 use crate::plan::{FORMAT, FORMAT_WITH_HADOOP_LINES, PLAN_NAME, Piece, Plan, digest};
 use crate::warnings::LINES_WITH_CR_OR_BOM;
-use fs::{Client, Reader, Writer};
+use files_client::{Client, Reader, Writer};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub fn run(
 }
 
 /// Deletes the job's temporary folder.
-pub fn clean_up(client: &Client, assignment: &Assignment) -> fs::client::Result<()> {
+pub fn clean_up(client: &Client, assignment: &Assignment) -> files_client::client::Result<()> {
     let folder = assignment.temporary("");
     let result = client.abort_uploads(&folder).and_then(|()| {
         client.objects(&folder).try_for_each(|object| client.delete(&folder.with_key(object?.key)))

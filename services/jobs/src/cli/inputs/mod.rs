@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::engine::{Control, Emit, Side, write_line};
 use crate::plan::Piece;
 use crate::warnings::AMBIGUOUS_LINES;
-use fs::{Object, Url, Writer};
+use files_client::{Object, Url, Writer};
 use kit::cli::Remote;
 use kit::cli::report::{Exit, Failed};
 use std::io;
@@ -79,7 +79,7 @@ impl Resolved {
     /// Its objects. An export is written to `staging`.
     pub fn into_objects(
         self,
-        client: &fs::Client,
+        client: &files_client::Client,
         staging: Url,
         control: &Control,
     ) -> io::Result<Vec<Piece>> {
@@ -97,7 +97,7 @@ impl Resolved {
 }
 
 /// The object that `url` names, or else those in that folder whose names are not hidden.
-fn objects(client: &fs::Client, url: &Url, side: Side) -> Result<Vec<Piece>, Failed> {
+fn objects(client: &files_client::Client, url: &Url, side: Side) -> Result<Vec<Piece>, Failed> {
     if !url.is_folder()
         && let Some(object) = client.head(url)?
     {
