@@ -2,7 +2,8 @@
 
 use super::bulk::EmptyTable;
 use super::{
-    cascades, definitions, determinism, engines, gaps, programs, safe_changes, settings, virtuals,
+    cascades, definitions, determinism, engines, partial_rows, programs, safe_changes, settings,
+    virtuals,
 };
 use futures_util::future::BoxFuture;
 use sql_admin::replication::{set_read_only, transfer};
