@@ -65,6 +65,7 @@ impl Writer {
         Writer::default()
     }
     /// An empty one with room for `bytes`.
+    #[inline]
     pub fn with_capacity(bytes: usize) -> Writer {
         Writer { out: Vec::with_capacity(bytes) }
     }
@@ -110,6 +111,7 @@ impl Writer {
         self.out[at..at + 4].copy_from_slice(&bytes.to_le_bytes());
     }
     /// The bytes alone.
+    #[inline]
     pub fn raw(&mut self, value: &[u8]) {
         self.out.extend_from_slice(value);
     }
@@ -146,6 +148,7 @@ impl Writer {
         self.out.is_empty()
     }
     /// What was written.
+    #[inline]
     pub fn finish(self) -> Bytes {
         Bytes::from(self.out)
     }
@@ -174,6 +177,7 @@ impl Reader {
     pub fn new(bytes: Bytes) -> Reader {
         Reader { bytes, at: 0 }
     }
+    #[inline]
     fn take<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let Some(head) = self.bytes[self.at..].first_chunk::<N>() else {
             return Err(DecodeError::Short { wanted: N, left: self.left() });
@@ -182,6 +186,7 @@ impl Reader {
         Ok(*head)
     }
     /// One byte.
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         Ok(self.take::<1>()?[0])
     }

@@ -212,9 +212,10 @@ impl Data {
                     continue;
                 }
             };
-            let is_followed = has_history && History::follows(&key);
+            let is_key = row::is_key(&key);
+            let is_followed = has_history && is_key && History::follows(key.space);
             if let Some(data) = data {
-                if row::is_key(&key) {
+                if is_key {
                     core.key_counts.note(data, &key.key);
                 }
                 write_engine_key(data, &key.key, &mut core.engine_key);

@@ -87,17 +87,21 @@ impl History {
         History { forgotten: applied, ..History::default() }
     }
 
-    /// Whether it remembers the changes of this row.
-    pub fn follows(place: &RowKey) -> bool {
-        row::is_key(place) && is_watchable(place.space)
+    /// Whether it remembers the changes of the keys in this space.
+    pub fn follows(space: Space) -> bool {
+        is_watchable(space)
     }
 
-    /// A command with this stamp has written or deleted a row that the history [follows](Self::follows).
+    /// A command with this stamp has written or deleted a key that the history [follows](Self::follows).
     pub fn note(&mut self, at: Stamp, RowKey { space, key }: RowKey, row: Option<Bytes>) {
         let Some(key) = key_of(key) else { return };
         self.watchers.wake(space, Some(&key));
-        let large_bytes = row.as_ref().and_then(large_string);
-        if let Some(row) = row.as_ref().filter(|_| large_bytes.is_some()) {
+        let mut large_bytes = None;
+        if let Some(row) = &row
+            && row.len() >= LARGE_BYTES
+            && let Ok(Row { kind: Kind::String, value, .. }) = Row::decode(row.clone())
+        {
+            large_bytes = Some(value.len() as u32);
             self.large.push_back(self.dropped + self.changes.len());
             self.large_bytes += row.len();
         }
@@ -265,12 +269,6 @@ impl History {
         }
         Seen { changes, version: Version::One(version.max(after).0), read_again: false }
     }
-}
-
-/// The length of a row's string, if it is a large one.
-fn large_string(row: &Bytes) -> Option<u32> {
-    let row = (row.len() >= LARGE_BYTES).then(|| Row::decode(row.clone()))?.ok()?;
-    (row.kind == Kind::String).then_some(row.value.len() as u32)
 }
 
 /// Only buckets can be watched, not what lies beside them; but nodes must hear of users.

@@ -140,8 +140,12 @@ impl Memtable {
 
     /// As [`Cache::warm`](super::cache::Cache::warm).
     pub fn warm(&self, hashes: &[Hash]) {
-        let marked = hashes.iter().filter_map(|hash| self.tables[hash.part()].likely(*hash));
-        let marked: Vec<u32> = marked.collect();
+        let mut marked = Vec::with_capacity(hashes.len());
+        for hash in hashes {
+            if let Some(row) = self.tables[hash.part()].likely(*hash) {
+                marked.push(row);
+            }
+        }
         let rows = marked.iter().map(|row| self.rows.get(*row));
         touch(&rows.map(|row| (&row.key[..], row.latest.value.as_ref())).collect::<Vec<_>>());
     }

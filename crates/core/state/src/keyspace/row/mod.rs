@@ -102,8 +102,8 @@ pub fn place(bucket: Bucket, key: &[u8]) -> RowKey {
 /// Appends where it lies within its bucket's space.
 pub fn write_place(bucket: Bucket, key: &[u8], out: &mut Vec<u8>) {
     let slot = if sharded::is_ordered(bucket) { 0 } else { slot(key) };
-    out.push(TAG_KEY);
-    out.extend_from_slice(&slot.to_be_bytes());
+    let [a, b, c, d, e, f, g, h] = slot.to_be_bytes();
+    out.extend_from_slice(&[TAG_KEY, a, b, c, d, e, f, g, h]);
     out.extend_from_slice(key);
 }
 
