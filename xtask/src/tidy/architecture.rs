@@ -9,6 +9,10 @@ use super::{Problem, Source, has, markdown};
 /// The page.
 pub const PAGE: &str = "ARCHITECTURE.md";
 
+/// The folders that hold the crates below `crates/`, the innermost first.
+pub(super) const GROUPS: &[&str] =
+    &["crates/core/", "crates/platform/", "crates/sdk/", "crates/programs/", "crates/"];
+
 /// Checks the page's text against the repository's files.
 pub fn check(text: &str, paths: &[String], sources: &[Source]) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -39,7 +43,7 @@ pub fn path_exists(span: &str, paths: &[String]) -> bool {
     };
     let is_in =
         |group: &&str| [span, inside.as_str()].iter().any(|it| has(paths, &format!("{group}{it}")));
-    has(paths, span) || super::GROUPS.iter().any(is_in)
+    has(paths, span) || GROUPS.iter().any(is_in)
 }
 
 /// Whether a code span is meant as a symbol.

@@ -24,10 +24,6 @@ pub use problem::{Problem, Source, has};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The folders that hold the crates below `crates/`, the innermost first.
-const GROUPS: &[&str] =
-    &["crates/core/", "crates/platform/", "crates/sdk/", "crates/programs/", "crates/"];
-
 /// All files of the repository: what git tracks, and what is new and not ignored.
 pub struct Repository {
     /// Where it lies.

@@ -13,7 +13,10 @@ pub fn report(sources: &[Source]) -> String {
     for source in sources.iter().filter(|source| source.is_rust()) {
         let lines = source.text.lines().count();
         let path = &source.path;
-        let path = super::GROUPS.iter().chain(&["proof/"]).find_map(|roof| path.strip_prefix(roof));
+        let path = super::architecture::GROUPS
+            .iter()
+            .chain(&["proof/"])
+            .find_map(|roof| path.strip_prefix(roof));
         let path = path.unwrap_or(&source.path);
         let room = crates.entry(path.split('/').next().unwrap_or_default()).or_default();
         *room = (room.0 + 1, room.1 + lines);

@@ -7,10 +7,10 @@
 //! | file | what it is about |
 //! | --- | --- |
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
-//! | `drops` | the emptying of shards that lie inside a dropped range |
+//! | `drops` | whether the last shard of a dropped range is worth a split |
 //! | `logs` | the creation of logs, appends and reads |
 //! | `reads` | keys, ranges with their shards and sizes, watches and the cluster's time |
-//! | `writes` | commits, compare-and-set and counters |
+//! | `writes` | commits, compare-and-set, counters and the emptying of shards |
 
 mod buckets;
 mod drops;
@@ -193,7 +193,7 @@ impl Backend for Link {
         keys: KeyRange,
         timeout: Duration,
     ) -> Later<Result<bool, Error>> {
-        self.later(|link| drops::empty_shard(link, bucket, keys, timeout))
+        self.later(|link| writes::empty_shard(link, bucket, keys, timeout))
     }
 
     fn compare_and_set(

@@ -2,13 +2,20 @@
 //! commit over several.
 
 use crate::buckets::{find, find_or_create};
-use crate::{Link, failed};
-use base::{Bytes, ShardId};
+use crate::reads::{list_shards, scan};
+use crate::{Link, drops, failed, unexpected};
+use api::{Call, Reply};
+use base::{Bytes, ClusterVersion, KeyRange, ShardId};
 use handle::db::{Bucket, Commit, Error, Version, Write};
 use state::keyspace::guarded::Guarded;
 use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
+use state::meta::Command;
+use state::two_phase::{Step, TransactionId, Vote};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// A split may be stuck, so it is awaited for only so many pauses.
+const PATIENCE: (u32, Duration) = (300, Duration::from_millis(100));
 
 pub async fn commit(link: Link, commit: Commit, timeout: Duration) -> Result<(), Error> {
     let (mut numbers, mut missing) = (BTreeMap::new(), Vec::new());
@@ -79,6 +86,56 @@ fn batch(commit: Commit, numbers: &BTreeMap<Bucket, kv::Bucket>) -> Result<Batch
         batch.ops.push((number, op));
     }
     Ok(batch)
+}
+
+/// Returns whether the first shard of the range was emptied. The last one usually has other keys behind
+/// the range, and is first split at its end if that is cheaper.
+pub async fn empty_shard(
+    link: Link,
+    bucket: Bucket,
+    range: KeyRange,
+    timeout: Duration,
+) -> Result<bool, Error> {
+    let is_known = link.node.cluster_version() >= ClusterVersion::V0_4;
+    let Some(number) = find(&link, &bucket, timeout).await?.filter(|_| is_known) else {
+        return Ok(false);
+    };
+    let shards = list_shards(&link, number, range.clone(), timeout).await?;
+    let Some([.., Answer::Integer(shard), Answer::Bytes(start), end]) =
+        shards.first().map(Answer::items)
+    else {
+        return Ok(false);
+    };
+    let shard = ShardId(*shard as u64);
+    let empty = async || {
+        let (name, range) = (TransactionId::default(), range.clone());
+        let step = Step::Empty { name, bucket: number, range };
+        match link.call(Call::step(shard, step), timeout).await? {
+            Reply::Kv(outcome) => Ok(Vote::of(&outcome) == Some(Vote::Yes)),
+            other => Err(unexpected(&other)),
+        }
+    };
+    if *start < range.start {
+        return Ok(false);
+    }
+    let end = if let Answer::Bytes(end) = end { Some(end.clone()) } else { None };
+    let behind = range.end.clone().map(|start| KeyRange { start, end });
+    let Some(behind) = behind.filter(|behind| !behind.is_empty()) else { return empty().await };
+    let split = Command::SplitSpan { shard, at: behind.start.clone(), nodes: Vec::new() };
+    let page = |keys| scan(link.clone(), bucket.clone(), keys, drops::PAGE_KEYS, timeout);
+    if link.node.lacks_room()
+        || !drops::is_moving_cheaper(range.clone(), behind, page).await?
+        || link.call(Call::Members(Box::new(split)), timeout).await.is_err()
+    {
+        return Ok(false);
+    }
+    for _ in 0..PATIENCE.0 {
+        if empty().await? {
+            return Ok(true);
+        }
+        link.world.sleep(PATIENCE.1).await;
+    }
+    Ok(false)
 }
 
 pub async fn compare_and_set(

@@ -5,14 +5,14 @@
 //! share of the stored bytes stands for its share of the keys.
 
 use crate::Cluster;
-use crate::usage::{buckets, walk};
+use crate::usage::{Estimates, buckets, walk};
 use api::Consistency::Eventual;
 use base::KeyRange;
 use state::keyspace::cursor::Cursor;
 use state::keyspace::sharded::is_ordered;
 use state::kv::Bucket;
 use state::kv::scan::{Walk, WalkReply};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 /// Up to so many keys are counted exactly. For hashed keys, the standard error beyond is 1 %.
@@ -22,19 +22,8 @@ const REUSE_MIN: Duration = Duration::from_secs(1);
 /// How long a scrape waits for new estimates before it takes the previous ones.
 const SCRAPE_WAIT: Duration = Duration::from_millis(500);
 
-/// A node's latest estimates.
-#[derive(Debug, Default)]
-pub(crate) struct KeyEstimates(Mutex<Latest>);
-
-#[derive(Debug, Default)]
-struct Latest {
-    by_bucket: Vec<(Bucket, u64)>,
-    is_sampling: bool,
-    reuse_until: Option<Instant>,
-}
-
-fn latest(cluster: &Cluster) -> MutexGuard<'_, Latest> {
-    cluster.metrics().usage.estimates.0.lock().expect("nobody panics with it")
+fn latest(cluster: &Cluster) -> MutexGuard<'_, Estimates> {
+    cluster.metrics().usage.estimates.lock().expect("nobody panics with it")
 }
 
 /// Recent estimates for a cluster with so many nodes, which together spend at most about 1 % of the
@@ -67,7 +56,7 @@ async fn sample_all(cluster: Cluster, nodes: u32) {
         }
     }
     let reuse_until = Some(started + REUSE_MIN.max(took * 100 * nodes));
-    *latest(&cluster) = Latest { by_bucket, is_sampling: false, reuse_until };
+    *latest(&cluster) = Estimates { by_bucket, is_sampling: false, reuse_until };
 }
 
 async fn of_hashed(cluster: &Cluster, bucket: Bucket) -> Option<u64> {

@@ -4,7 +4,6 @@
 //! the longer: all nodes together spend at most about 1 % of the time on it.
 
 use crate::Cluster;
-use crate::key_estimates::KeyEstimates;
 use api::leaderless::Ask;
 use api::{Call, Consistency, Reply};
 use state::keyspace::cursor::Cursor;
@@ -35,7 +34,15 @@ const TTL_SAMPLES: u64 = 1_000;
 pub struct Usage {
     directory: PathBuf,
     keys: Mutex<KeyCounts>,
-    pub(crate) estimates: KeyEstimates,
+    pub(crate) estimates: Mutex<Estimates>,
+}
+
+/// The latest estimates of the keys, for the metrics.
+#[derive(Debug, Default)]
+pub(crate) struct Estimates {
+    pub by_bucket: Vec<(Bucket, u64)>,
+    pub is_sampling: bool,
+    pub reuse_until: Option<Instant>,
 }
 
 #[derive(Debug, Default)]

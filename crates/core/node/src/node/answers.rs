@@ -1,6 +1,6 @@
 //! Hands an answer to the client or the task that waits for it, or has its request sent again.
 
-use super::Node;
+use super::{Node, joint};
 use crate::cluster::StartIndex;
 use crate::core::receipts::Attempt;
 use crate::core::shard_ids::KV;
@@ -230,7 +230,7 @@ impl Node {
             Purpose::Listing(id) => tasks.catalog.controller_told(cx, id, result),
             Purpose::Bulky(conn, seq, bytes) => self.bulky_answered((conn, seq), bytes, result, at),
             // An inquiry may have seen more than the replica here has applied.
-            Purpose::Joint(members) => self.joint_answered(members, result, at.max(seen.read)),
+            Purpose::Joint(members) => joint::answered(cx, members, result, at.max(seen.read)),
             Purpose::Inquiry(inquiry) => {
                 // The client's later reads must see the write, also on a replica that lags.
                 cx.router.clients.has_seen(cx.core.aliased(inquiry.conn), at);

@@ -8,13 +8,15 @@
 //! because a full cache refuses a whole request. Only the leader joins them, and only while no key is
 //! locked, so that none waits for another one's lock.
 
-use super::Node;
+use crate::core::Core;
 use crate::core::shard_ids::KV;
-use crate::tasks::Purpose;
+use crate::router::Clients;
+use crate::tasks::{Context, Purpose};
 use api::{Answer, Call, Reply, Request};
 use base::time::MILLISECOND;
 use base::{ConnId, Failure, Key, Stamp};
 use state::kv::{self, Batch, Bucket, KeyFilter, Op, Outcome};
+use std::vec::Drain;
 
 /// So many keys are still told apart by a [`KeyFilter`].
 const WRITES_MAX: usize = 96;
@@ -36,63 +38,54 @@ fn simple_write(request: &Request) -> Option<(Bucket, &Key, &Op)> {
         .then_some((*bucket, key, op))
 }
 
-impl Node {
-    /// Whether a new request is a lone write. Its connection then counts as waiting for it.
-    pub(super) fn is_lone_write(&mut self, request: &Request) -> bool {
-        let Some((bucket, _, op)) = simple_write(request) else { return false };
-        kv::check_op(bucket, op, &self.core.options.limits).is_ok()
-            && !self.core.cached.has(request.conn)
-            && self.router.clients.join(request.conn)
-    }
+/// Whether a new request is a lone write. Its connection then counts as waiting for it.
+pub(super) fn is_lone_write(core: &Core, clients: &mut Clients, request: &Request) -> bool {
+    let Some((bucket, _, op)) = simple_write(request) else { return false };
+    kv::check_op(bucket, op, &core.options.limits).is_ok()
+        && !core.cached.has(request.conn)
+        && clients.join(request.conn)
+}
 
-    /// Dispatches the lone writes of this turn, in as few requests as possible.
-    pub(super) fn dispatch_lone_writes(&mut self, writes: &mut Vec<Request>) {
-        let may_join = !self.core.stopping
-            && !self.core.traces.any()
-            && self.skew.is_none()
-            && self.store.replicas.get(&KV).is_some_and(|it| it.leads_without_locks());
-        self.core.work.requests += writes.len();
-        let mut writes = writes.drain(..);
-        while let Some(first) = writes.as_slice().first() {
-            let (until, count) =
-                (first.deadline, if may_join { joinable(writes.as_slice()) } else { 1 });
-            if count == 1 {
-                let request = writes.next().expect("it was just seen");
-                if self.router.clients.take_alone(&request) {
-                    self.dispatch_now(request);
-                }
-                continue;
-            }
-            let (mut members, mut ops) = (Vec::with_capacity(count), Vec::with_capacity(count));
-            for Request { conn, seq, call, .. } in writes.by_ref().take(count) {
-                let Call::Kv(mut batch) = call else { unreachable!("it is a simple write") };
-                ops.append(&mut batch.ops);
-                members.push((conn, seq));
-            }
-            let call = Call::Kv(Batch { conditions: Vec::new(), ops });
-            self.with_tasks(|_, cx| cx.send(KV, until, call, Purpose::Joint(members)));
+/// Sends the first of the lone writes as joint requests, until one has to go alone. Returns that one.
+pub(super) fn send(cx: &mut Context, writes: &mut Drain<Request>) -> Option<Request> {
+    let may_join = !cx.core.stopping
+        && !cx.core.traces.any()
+        && cx.store.replicas.get(&KV).is_some_and(|it| it.leads_without_locks());
+    loop {
+        let until = writes.as_slice().first()?.deadline;
+        let count = if may_join { joinable(writes.as_slice()) } else { 1 };
+        if count == 1 {
+            return writes.next();
         }
+        let (mut members, mut ops) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        for Request { conn, seq, call, .. } in writes.by_ref().take(count) {
+            let Call::Kv(mut batch) = call else { unreachable!("it is a simple write") };
+            ops.append(&mut batch.ops);
+            members.push((conn, seq));
+        }
+        let call = Call::Kv(Batch { conditions: Vec::new(), ops });
+        cx.send(KV, until, call, Purpose::Joint(members));
     }
+}
 
-    /// Gives each client its part of the answer, which has seen the databases up to `at`.
-    pub(super) fn joint_answered(
-        &mut self,
-        members: Vec<(ConnId, u64)>,
-        result: Result<Reply, Failure>,
-        at: Stamp,
-    ) {
-        let (mut answers, failure) = match result {
-            Ok(Reply::Kv(Outcome::Answers(answers))) => (answers.into_iter(), Failure::Unknown),
-            other => (Default::default(), other.err().unwrap_or(Failure::Unknown)),
+/// Gives each client its part of the answer, which has seen the databases up to `at`.
+pub(super) fn answered(
+    cx: &mut Context,
+    members: Vec<(ConnId, u64)>,
+    result: Result<Reply, Failure>,
+    at: Stamp,
+) {
+    let (mut answers, failure) = match result {
+        Ok(Reply::Kv(Outcome::Answers(answers))) => (answers.into_iter(), Failure::Unknown),
+        other => (Default::default(), other.err().unwrap_or(Failure::Unknown)),
+    };
+    for (conn, seq) in members {
+        let result = match answers.next() {
+            Some(answer) => Ok(Reply::Kv(Outcome::Answers(vec![answer]))),
+            None => Err(failure.clone()),
         };
-        for (conn, seq) in members {
-            let result = match answers.next() {
-                Some(answer) => Ok(Reply::Kv(Outcome::Answers(vec![answer]))),
-                None => Err(failure.clone()),
-            };
-            if self.router.clients.leave(conn, at) {
-                self.core.answer(Answer { conn, seq, more: false, result });
-            }
+        if cx.router.clients.leave(conn, at) {
+            cx.core.answer(Answer { conn, seq, more: false, result });
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Requests of this node's clients, until it is known which shard they are for.
 
-use super::Node;
+use super::{Node, joint};
 use crate::core::peer::Message;
 use crate::core::shard_ids::{KV, META, is_dynamic};
 use crate::core::{BUSY, Caller, Core, Origin, TRY_AGAIN};
@@ -37,7 +37,9 @@ impl Node {
                 if self.router.clients.waiting() >= self.core.options.requests_max {
                     let Request { conn, seq, .. } = request;
                     self.core.answer(Answer { conn, seq, more: false, result: Err(BUSY) });
-                } else if self.is_lone_write(&request) {
+                } else if self.skew.is_none()
+                    && joint::is_lone_write(&self.core, &mut self.router.clients, &request)
+                {
                     self.intake.lone_writes.push(request);
                 } else {
                     self.router.clients.enqueue(request);
@@ -94,9 +96,7 @@ impl Node {
     pub(super) fn take_requests(&mut self) {
         self.take_early();
         if !self.intake.lone_writes.is_empty() {
-            let mut writes = std::mem::take(&mut self.intake.lone_writes);
-            self.dispatch_lone_writes(&mut writes);
-            self.intake.lone_writes = writes;
+            self.take_lone_writes();
         }
         let mut budget = self.core.share_of(self.core.options.turn_requests);
         let mut taken = std::mem::take(&mut self.intake.taken);
@@ -109,6 +109,19 @@ impl Node {
         }
         self.core.work.full |= budget == 0;
         self.intake.taken = taken;
+    }
+
+    fn take_lone_writes(&mut self) {
+        let mut writes = std::mem::take(&mut self.intake.lone_writes);
+        self.core.work.requests += writes.len();
+        let mut left = writes.drain(..);
+        while let Some(request) = self.with_tasks(|_, cx| joint::send(cx, &mut left)) {
+            if self.router.clients.take_alone(&request) {
+                self.dispatch_now(request);
+            }
+        }
+        drop(left);
+        self.intake.lone_writes = writes;
     }
 
     /// Calls the task of IDs, and dispatches the requests that it passes on to the log.

@@ -19,7 +19,6 @@
 //! But a split changes which shard has a key: a request goes by new routes only when those before it that went by
 //! older ones are answered.
 
-mod joined;
 mod reads;
 #[cfg(test)]
 mod tests;
@@ -161,7 +160,7 @@ struct Client {
     last_forwarded: Option<u64>,
     /// The newest weak read that the replica of the databases here was given.
     last_local_read: Option<u64>,
-    /// It waits for a write that is [joined] with others, and its queue waits for that.
+    /// It waits for a write that is joined with others, and its queue waits for that.
     is_joined: bool,
     /// It has had a request wait like that.
     has_pipelined: bool,
@@ -232,6 +231,37 @@ impl Clients {
         }
         client.queue.push_back(request);
         self.waiting += 1;
+    }
+
+    /// Whether a connection has nothing under way, and may be joined. It then waits for one write.
+    pub fn join(&mut self, conn: ConnId) -> bool {
+        let client = self.clients.entry(conn).or_default();
+        let is_idle = client.queue.is_empty() && client.in_flight.is_empty() && !client.is_joined;
+        if !is_idle || client.has_pipelined {
+            return false;
+        }
+        client.is_joined = true;
+        self.waiting += 1;
+        true
+    }
+
+    /// Its write is over, and has seen the databases up to `at`. Returns whether it is still open.
+    pub fn leave(&mut self, conn: ConnId, at: Stamp) -> bool {
+        let Some(client) = self.clients.get_mut(&conn) else { return false };
+        (client.is_joined, client.seen.wrote) = (false, at.max(client.seen.wrote));
+        self.waiting -= 1;
+        if !client.queue.is_empty() {
+            self.ready.push_back(conn);
+        }
+        true
+    }
+
+    /// Its write has found no others, and is in flight like any request, if the connection is still open.
+    pub fn take_alone(&mut self, request: &Request) -> bool {
+        let Some(client) = self.clients.get_mut(&request.conn) else { return false };
+        client.in_flight.push_back(InFlight::new(request));
+        self.waiting += 1;
+        self.leave(request.conn, Stamp(0))
     }
 
     /// A request of this node itself is under way, on a connection of its own.
