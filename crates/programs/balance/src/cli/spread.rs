@@ -1,7 +1,7 @@
 //! `underpin balance spread`: the algorithms side by side.
 
-use crate::algorithms::Algorithm;
-use crate::algorithms::spread::{Simulated, spread};
+use algorithms::balance::Algorithm;
+use algorithms::balance::spread::{Simulated, spread};
 use cmdline::Done;
 use kit::cli::report::{Exit, Failed, put};
 use kit::cli::table::Table;
