@@ -152,7 +152,11 @@ fn pages_at_the_end(dropped: u64, behind: u64) -> u64 {
             db.set(&DATA, "before", "").await?;
             let operator = hosts.operator("_data");
             while !operator.split(operator.shards().await[0].0, key(0)).await {}
-            operator.settled_shards().await;
+            while db.shards(&DATA, &Range::prefix("")).await?.len() < 2
+                || operator.settled_shards().await.is_empty()
+            {
+                db.sleep(Duration::from_millis(100)).await;
+            }
             for first in (0..dropped + behind).step_by(1_000) {
                 db.transact(|txn| async move {
                     (first..first + 1_000).for_each(|number| txn.set(&DATA, key(number), ""));
