@@ -71,6 +71,7 @@ const FOLDERS: &[Layered] = &[
         prefix: "crate::replica::",
         layers: &[
             "timed",
+            "byte_queue",
             "catch_up",
             "member",
             "eviction",

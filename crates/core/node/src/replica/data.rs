@@ -199,7 +199,7 @@ impl Data {
         let has_history = self.descriptor.kind == ShardKind::Kv;
         core.engine.begin_write();
         for change in changes.drain(..) {
-            let (data, key, mut row) = match change {
+            let (data, key, row) = match change {
                 Change::Put(key, row) => (Some(self.data_id(core, key.space)), key, Some(row)),
                 Change::Delete(key) => (self.descriptor.spaces.get(&key.space).copied(), key, None),
                 Change::Reset(space) => {
@@ -213,17 +213,15 @@ impl Data {
                 }
             };
             let is_key = row::is_key(&key);
-            let is_followed = has_history && is_key && History::follows(key.space);
+            if has_history && is_key && History::follows(key.space) {
+                self.history.note(stamp, &key, row.as_ref());
+            }
             if let Some(data) = data {
                 if is_key {
                     core.key_counts.note(data, &key.key);
                 }
                 write_engine_key(data, &key.key, &mut core.engine_key);
-                core.engine
-                    .put(&core.engine_key, if is_followed { row.clone() } else { row.take() });
-            }
-            if is_followed {
-                self.history.note(stamp, key, row);
+                core.engine.put(&core.engine_key, row);
             }
         }
         if has_history {

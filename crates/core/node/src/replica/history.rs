@@ -6,11 +6,11 @@
 //! Large strings do not push all other changes out: their values are forgotten first. Only a watcher that
 //! needs such a value must then read again, and a *brief* one, such as the archive, needs none.
 
+use super::byte_queue::{ByteQueue, Span};
 use crate::core::{Core, Origin};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Reply};
 use base::{Bytes, Key, Mono, ShardId, Stamp};
-use bytes::Buf;
 use state::keyspace::guarded::Guarded;
 use state::keyspace::row::{self, Kind, Row};
 use state::keyspace::sharded::is_sharded;
@@ -29,6 +29,8 @@ const LOAN_BYTES_MAX: usize = 4 << 20;
 const LOAN_LASTS: u64 = 10 * base::time::SECOND;
 /// What a change takes besides its key and its row.
 const CHANGE_BYTES: usize = 96;
+/// A longer row is shared with the memtable instead of copied.
+const COPIED_BYTES_MAX: usize = 512;
 /// A string is large from so many bytes on.
 const LARGE_BYTES: usize = 16 << 10;
 /// Bytes that one answer tells; what is left comes with the next.
@@ -46,16 +48,36 @@ pub(super) fn share(shard: ShardId, shards: usize) -> usize {
 struct Changed {
     at: Stamp,
     space: Space,
-    /// `None`: the whole space was emptied.
-    key: Option<(Key, Option<Bytes>)>,
-    /// The length of a large string. Its row may be forgotten.
+    /// The key, and behind it the row if that is copied.
+    copied: Span,
+    key_bytes: u32,
+    content: Content,
+}
+
+#[derive(Debug)]
+enum Content {
+    /// The whole space was emptied, and there is no key.
+    Emptied,
+    Deleted,
+    Copied,
+    Shared(Box<SharedRow>),
+}
+
+#[derive(Debug)]
+struct SharedRow {
+    /// That of a large string may be forgotten.
+    row: Option<Bytes>,
+    /// The length of a large string.
     large_bytes: Option<u32>,
 }
 
 impl Changed {
     fn bytes(&self) -> usize {
-        let row = |row: &Option<Bytes>| row.as_ref().map_or(0, Bytes::len);
-        CHANGE_BYTES + self.key.as_ref().map_or(0, |(key, it)| key.len() + row(it))
+        let shared = match &self.content {
+            Content::Shared(shared) => shared.row.as_ref().map_or(0, Bytes::len),
+            _ => 0,
+        };
+        CHANGE_BYTES + self.copied.len as usize + shared
     }
 }
 
@@ -63,6 +85,7 @@ impl Changed {
 #[derive(Debug, Default)]
 pub(super) struct History {
     changes: VecDeque<Changed>,
+    copies: ByteQueue,
     bytes: usize,
     /// How many changes have left `changes`.
     dropped: usize,
@@ -93,32 +116,48 @@ impl History {
     }
 
     /// A command with this stamp has written or deleted a key that the history [follows](Self::follows).
-    pub fn note(&mut self, at: Stamp, RowKey { space, key }: RowKey, row: Option<Bytes>) {
-        let Some(key) = key_of(key) else { return };
-        self.watchers.wake(space, Some(&key));
+    pub fn note(&mut self, at: Stamp, place: &RowKey, row: Option<&Bytes>) {
+        let Some(key) = row::key_in(&place.key) else { return };
+        self.watchers.wake(place.space, Some(key));
+        let (content, copied) = match row {
+            None => (Content::Deleted, &[][..]),
+            Some(row) if row.len() <= COPIED_BYTES_MAX => (Content::Copied, &row[..]),
+            Some(row) => (self.share(row), &[][..]),
+        };
+        let (copied, key_bytes) = (self.copies.push(key, copied), key.len() as u32);
+        self.push(Changed { at, space: place.space, copied, key_bytes, content });
+    }
+
+    fn share(&mut self, row: &Bytes) -> Content {
         let mut large_bytes = None;
-        if let Some(row) = &row
-            && row.len() >= LARGE_BYTES
+        if row.len() >= LARGE_BYTES
             && let Ok(Row { kind: Kind::String, value, .. }) = Row::decode(row.clone())
         {
             large_bytes = Some(value.len() as u32);
             self.large.push_back(self.dropped + self.changes.len());
             self.large_bytes += row.len();
         }
-        self.push(Changed { at, space, key: Some((key, row)), large_bytes });
+        Content::Shared(Box::new(SharedRow { row: Some(row.clone()), large_bytes }))
     }
 
     /// A command with this stamp has emptied a space.
     pub fn note_reset(&mut self, at: Stamp, space: Space) {
         if is_watchable(space) {
             self.watchers.wake(space, None);
-            self.push(Changed { at, space, key: None, large_bytes: None });
+            let copied = self.copies.push(&[], &[]);
+            self.push(Changed { at, space, copied, key_bytes: 0, content: Content::Emptied });
         }
     }
 
     fn push(&mut self, changed: Changed) {
         self.bytes += changed.bytes();
         self.changes.push_back(changed);
+    }
+
+    /// The key of a change and its copied row, unless it has emptied the space.
+    fn copies_of(&self, changed: &Changed) -> Option<(&[u8], &[u8])> {
+        let copies = self.copies.get(changed.copied).split_at(changed.key_bytes as usize);
+        (!matches!(changed.content, Content::Emptied)).then_some(copies)
     }
 
     /// Nothing is known any more of what happened up to here.
@@ -144,14 +183,17 @@ impl History {
         {
             let is_crowded = self.bytes - self.large_bytes <= bytes.max(with_loan) / 4;
             if let Some(at) = self.large.pop_front_if(|at| is_crowded || *at == self.dropped) {
-                let key = self.changes[at - self.dropped].key.as_mut();
-                let freed = key.and_then(|(_, row)| row.take()).map_or(0, |row| row.len());
+                let Content::Shared(shared) = &mut self.changes[at - self.dropped].content else {
+                    unreachable!("a large string is shared")
+                };
+                let freed = shared.row.take().map_or(0, |row| row.len());
                 (self.bytes, self.large_bytes) = (self.bytes - freed, self.large_bytes - freed);
             } else if let Some(oldest) = self.changes.pop_front() {
                 self.bytes -= oldest.bytes();
                 (self.forgotten, self.dropped) = (oldest.at, self.dropped + 1);
             }
         }
+        self.copies.keep_from(self.changes.front().map(|oldest| oldest.copied));
         self.is_borrowing = self.bytes > bytes;
         *borrowers = others + usize::from(self.is_borrowing);
         if self.changes.capacity() > 4 * self.changes.len().max(bytes / CHANGE_BYTES) {
@@ -166,8 +208,8 @@ impl History {
         let from = self.changes.partition_point(|changed| changed.at <= since);
         since < self.forgotten
             || self.changes.range(from..).any(|changed| {
-                let key = changed.key.as_ref();
-                changed.space == space && key.is_none_or(|(key, _)| keys.contains(key))
+                changed.space == space
+                    && self.copies_of(changed).is_none_or(|(key, _)| keys.contains(key))
             })
     }
 
@@ -249,18 +291,19 @@ impl History {
             if changed.at.0 > version.0 {
                 break;
             }
-            let Some((key, row)) = &changed.key else { return again(changed.at) };
+            let Some((key, copied)) = self.copies_of(changed) else { return again(changed.at) };
             if watch.keys.has(key) {
-                let omitted_bytes = changed.large_bytes.filter(|_| watch.is_brief);
-                let row = match omitted_bytes {
-                    Some(_) => None,
-                    None if row.is_none() && changed.large_bytes.is_some() => {
-                        return again(applied);
+                let (row, omitted_bytes) = match &changed.content {
+                    Content::Emptied | Content::Deleted => (None, None),
+                    Content::Copied => (Some(Bytes::copy_from_slice(copied)), None),
+                    Content::Shared(it) if watch.is_brief && it.large_bytes.is_some() => {
+                        (None, it.large_bytes)
                     }
-                    None => row.clone(),
+                    Content::Shared(it) if it.row.is_none() => return again(applied),
+                    Content::Shared(it) => (it.row.clone(), None),
                 };
                 bytes += CHANGE_BYTES + key.len() + row.as_ref().map_or(0, Bytes::len);
-                let (key, version) = (key.clone(), changed.at.0);
+                let (key, version) = (Bytes::copy_from_slice(key), changed.at.0);
                 changes.push(KeyChange { key, version, row, omitted_bytes });
             }
             if bytes > ANSWER_BYTES_MAX {
@@ -276,17 +319,6 @@ fn is_watchable(space: Space) -> bool {
     row::bucket_of(space).is_some_and(|bucket| {
         bucket.is_database() || is_sharded(bucket) || bucket == state::users::BUCKET
     })
-}
-
-/// The key whose row lies there, if that is where keys lie.
-fn key_of(mut place: Bytes) -> Option<Key> {
-    let key = row::key_in(&place)?;
-    // A place that shares its memory may be part of a large entry, which the key must not keep alive.
-    if !place.is_unique() {
-        return Some(Bytes::copy_from_slice(key));
-    }
-    place.advance(place.len() - key.len());
-    Some(place)
 }
 
 #[derive(Debug)]
@@ -356,11 +388,11 @@ impl Watchers {
         Some(watcher)
     }
 
-    fn wake(&mut self, space: Space, key: Option<&Key>) {
+    fn wake(&mut self, space: Space, key: Option<&[u8]>) {
         if self.all.is_empty() {
             return;
         }
-        let Some(key) = key else {
+        let Some(key) = key.map(Key::copy_from_slice) else {
             return self.woken.extend(self.all.keys());
         };
         if let Some(ids) = self.keys.get(&(space, key.clone())) {
@@ -390,8 +422,8 @@ mod tests {
     fn note(history: &mut History, at: Stamp, changes: impl IntoIterator<Item = Change>) {
         for change in changes {
             match change {
-                Change::Put(place, row) => history.note(at, place, Some(row)),
-                Change::Delete(place) => history.note(at, place, None),
+                Change::Put(place, row) => history.note(at, &place, Some(&row)),
+                Change::Delete(place) => history.note(at, &place, None),
                 Change::Reset(space) => history.note_reset(at, space),
             }
         }

@@ -23,6 +23,7 @@
 //! | `scan/`, `snapshot/`, `segments/` | long reads, state transfer, and the files of topics |
 
 mod apply;
+mod byte_queue;
 mod catch_up;
 mod cold_reads;
 mod context;

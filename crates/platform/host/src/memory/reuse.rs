@@ -65,7 +65,7 @@ impl Drop for Guard {
                 // SAFETY: a stack holds only blocks that mimalloc gave out with its class's layout.
                 unsafe { Backing.dealloc(block, class_layout(class)) }
             }
-            STACKS.with(|stacks| stacks[class].room.set(0));
+            stack_of(class).room.set(0);
         }
     }
 }
@@ -91,23 +91,29 @@ fn class_layout(class: usize) -> Layout {
     unsafe { Layout::from_size_align_unchecked(size, ALIGN) }
 }
 
+/// The calling thread's stack of a class. `LocalKey::with` is inlined only with a trivial closure.
+#[inline(always)]
+fn stack_of<'thread>(class: usize) -> &'thread Stack {
+    // SAFETY: the stacks have no destructor, so they last as long as their thread. A `Stack` is not
+    // `Sync`, so the reference stays on that thread.
+    unsafe { &(*STACKS.with(ptr::from_ref))[class] }
+}
+
 #[inline(always)]
 fn pop(class: usize) -> Option<*mut u8> {
-    STACKS.with(|stacks| {
-        let stack = &stacks[class];
-        let block = Some(stack.top.get()).filter(|block| !block.is_null())?;
-        // SAFETY: the stack owns the block, and `dealloc` has written a pointer at its aligned start.
-        stack.top.set(unsafe { block.cast::<*mut u8>().read() });
-        stack.room.set(stack.room.get() + 1);
-        // A block deep in the stack has left the processor's cache, and the next `pop` reads it.
-        #[cfg(target_arch = "x86_64")]
-        // SAFETY: a prefetch never faults, whatever the address.
-        unsafe {
-            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-            _mm_prefetch::<_MM_HINT_T0>(stack.top.get().cast());
-        }
-        Some(block)
-    })
+    let stack = stack_of(class);
+    let block = Some(stack.top.get()).filter(|block| !block.is_null())?;
+    // SAFETY: the stack owns the block, and `dealloc` has written a pointer at its aligned start.
+    stack.top.set(unsafe { block.cast::<*mut u8>().read() });
+    stack.room.set(stack.room.get() + 1);
+    // A block deep in the stack has left the processor's cache, and the next `pop` reads it.
+    #[cfg(target_arch = "x86_64")]
+    // SAFETY: a prefetch never faults, whatever the address.
+    unsafe {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        _mm_prefetch::<_MM_HINT_T0>(stack.top.get().cast());
+    }
+    Some(block)
 }
 
 // SAFETY: on every thread, a layout that has a class is allocated with the layout of that class,
@@ -136,15 +142,16 @@ unsafe impl GlobalAlloc for Reusing {
             // SAFETY: it was allocated by mimalloc with this layout.
             return unsafe { Backing.dealloc(block, layout) };
         };
-        STACKS.with(|stacks| match (&stacks[class], stacks[class].room.get()) {
+        let stack = stack_of(class);
+        match stack.room.get() {
             // SAFETY: it was allocated by mimalloc with the layout of its class.
-            (_, 0) => unsafe { Backing.dealloc(block, class_layout(class)) },
-            (stack, room) => {
+            0 => unsafe { Backing.dealloc(block, class_layout(class)) },
+            room => {
                 // SAFETY: the caller gives up the block, which has at least 16 aligned bytes.
                 unsafe { block.cast::<*mut u8>().write(stack.top.replace(block)) };
                 stack.room.set(room - 1);
             }
-        });
+        }
     }
 
     #[inline]
