@@ -63,6 +63,38 @@ fn an_idle_node_lets_no_time_pass() {
     });
 }
 
+/// Transactions of 64 ms, which begin one after the other on a node that has nothing else to do.
+/// Returns the number of their batches, and the longest time that a commit has taken.
+async fn slow_transactions(count: u32, apart: Duration) -> (usize, Duration) {
+    let store = used_store().await;
+    let commit = |number: u32| {
+        let (db, txn) = (store.database(), store.begin(RepeatableRead));
+        async move {
+            let key = b(&number.to_string());
+            db.sleep(apart * number).await;
+            txn.lock(std::slice::from_ref(&key), Exclusive, LONG).await.unwrap();
+            db.sleep(Duration::from_millis(64)).await;
+            txn.put(key, b("written")).unwrap();
+            let began = db.now();
+            (txn.commit().await.unwrap().timestamp, db.now() - began)
+        }
+    };
+    let (timestamps, waits): (BTreeSet<u64>, Vec<Duration>) =
+        join_all((0..count).map(commit)).await.into_iter().unzip();
+    (timestamps.len(), waits.into_iter().max().unwrap())
+}
+
+#[test]
+fn slow_transactions_linger_for_a_sixteenth_of_their_time_if_commits_are_frequent() {
+    run(async {
+        let (batches, wait) = slow_transactions(100, Duration::from_micros(900)).await;
+        assert!((20..=25).contains(&batches), "{batches}");
+        assert_eq!(wait, Duration::from_millis(4));
+        let rare = slow_transactions(100, Duration::from_millis(20)).await;
+        assert_eq!(rare, (100, Duration::ZERO));
+    });
+}
+
 #[test]
 fn a_lone_writer_does_not_wait_beside_busy_readers() {
     run(async {

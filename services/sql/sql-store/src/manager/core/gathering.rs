@@ -5,6 +5,10 @@
 //! later. So the manager lets the node's other tasks run, and keeps the batch open for as long as they
 //! bring it further calls, up to [`OPEN_MAX`].
 //!
+//! The manager's node may be idle while the others are busy, and each write costs those too. So a batch
+//! also *lingers* for a small share of the time that its transactions have already taken, if commits
+//! have lately come often enough for another one to join it. One short transaction ends that.
+//!
 //! A batch closes at once if a request waits for one of its locks. So does that of a lone client, which
 //! is a session that has also sent the commit before.
 
@@ -13,12 +17,22 @@ use super::state::State;
 use crate::message::SessionId;
 use std::time::Duration;
 
-/// A batch takes no further commits this long after its first has arrived.
+/// Calls keep a batch open for at most this long after its first commit has arrived.
 const OPEN_MAX: Duration = Duration::from_millis(2);
+/// A commit lingers for its transaction's age divided by this.
+const LINGER_DIVISOR: u32 = 16;
+/// Timers are too coarse for a shorter time.
+const LINGER_MIN: Duration = Duration::from_millis(1);
+const LINGER_MAX: Duration = Duration::from_millis(8);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Gathering {
     last_session: Option<SessionId>,
+    last_commit_at: Duration,
+    /// The moving average of the time between two commits.
+    interval: Duration,
+    /// When the first commit of the open batch has lingered enough.
+    lingers_until: Option<Duration>,
     is_closed: bool,
     /// While other tasks have their turn, whether a call has arrived in it.
     turn: Option<bool>,
@@ -29,8 +43,19 @@ impl Gathering {
         self.turn = self.turn.and(Some(true));
     }
 
-    pub fn note_commit(&mut self, session: SessionId) {
+    /// Notes the commit of a transaction that took its first lock `age` ago.
+    pub fn note_commit(&mut self, session: SessionId, now: Duration, age: Duration) {
         self.is_closed |= self.last_session.replace(session).is_none_or(|last| last == session);
+        let gap = now.saturating_sub(std::mem::replace(&mut self.last_commit_at, now));
+        self.interval = (self.interval * 7 + gap.min(LINGER_MAX * 4)) / 8;
+        let linger = (age / LINGER_DIVISOR).min(LINGER_MAX);
+        let until = if linger >= self.interval.max(LINGER_MIN) { now + linger } else { now };
+        self.lingers_until = Some(self.lingers_until.map_or(until, |earlier| earlier.min(until)));
+    }
+
+    /// When the open batch stops lingering, if it does linger.
+    pub fn deadline(&self, now: Duration) -> Option<Duration> {
+        self.lingers_until.filter(|until| now < *until)
     }
 
     pub fn close(&mut self) {
@@ -42,12 +67,15 @@ impl Gathering {
         self.turn.take() == Some(false)
     }
 
-    /// Whether a batch that opened at this time is to be written now. If it is not, a turn is under way.
+    /// Whether a batch that opened at this time is to be written now. If it is not, it lingers or a turn
+    /// is under way.
     pub fn is_over(&mut self, state: &mut State, opened_at: Duration) -> bool {
-        if std::mem::take(&mut self.is_closed) || state.now >= opened_at + OPEN_MAX {
+        let lingers = self.deadline(state.now).is_some();
+        if std::mem::take(&mut self.is_closed) || !lingers && state.now >= opened_at + OPEN_MAX {
+            self.lingers_until = None;
             return true;
         }
-        if self.turn.is_none() {
+        if !lingers && self.turn.is_none() {
             self.turn = Some(false);
             state.effects.push(Effect::Yield);
         }

@@ -74,7 +74,11 @@ impl CommitJournal {
                     head.queue.push_back(queued);
                 } else {
                     self.queue.push_back(queued);
-                    self.gathering.note_commit(session);
+                    self.gathering.note_commit(
+                        session,
+                        state.now,
+                        state.holders.age(holder, state.now),
+                    );
                     if state.holders.is_awaited(holder) {
                         self.gathering.close();
                     }
@@ -202,7 +206,8 @@ impl CommitJournal {
     }
 
     pub fn deadline(&self, state: &State) -> Option<Duration> {
-        self.queue.front().map(|first| state.deadline_of(first))
+        let expires = state.deadline_of(self.queue.front()?);
+        Some(self.gathering.deadline(state.now).map_or(expires, |until| until.min(expires)))
     }
 
     fn take_batch(&mut self, state: &State, applier: &Applier) -> Vec<Queued> {

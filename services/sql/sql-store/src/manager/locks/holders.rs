@@ -148,6 +148,11 @@ impl Holders {
         Some(Ticket { epoch: self.epoch, ..ticket })
     }
 
+    /// For how long a holder has existed.
+    pub fn age(&self, id: HolderId, now: Duration) -> Duration {
+        self.holders.get(&id).map_or(Duration::ZERO, |it| now.saturating_sub(it.created_at))
+    }
+
     /// Takes over what a node held under earlier managers, with the same tickets.
     pub fn reclaim(&mut self, report: Report, horizon: u64, now: Duration) {
         let Report { client, holders, outlines } = report;
