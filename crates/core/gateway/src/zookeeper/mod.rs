@@ -319,10 +319,9 @@ impl Gateway for ZooKeeper {
 
 /// The id of `user:password`: the user, and the hash of both.
 pub fn digest(proof: &[u8]) -> String {
-    use base64::Engine;
     let user = proof.split(|byte| *byte == b':').next().unwrap_or_default();
     let hash = sha1_smol::Sha1::from(proof).digest().bytes();
-    let hash = base64::engine::general_purpose::STANDARD.encode(hash);
+    let hash = base::base64::encode(&hash);
     format!("{}:{hash}", String::from_utf8_lossy(user))
 }
 

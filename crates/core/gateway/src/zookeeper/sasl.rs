@@ -80,7 +80,7 @@ impl Service {
 
 /// The hash of these bytes in hexadecimal digits.
 fn hex(bytes: &[u8]) -> String {
-    Md5::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex_simd::encode_to_string(Md5::digest(bytes), hex_simd::AsciiCase::Lower)
 }
 
 /// Names and passwords are hashed in ISO 8859-1 where that has all their characters.

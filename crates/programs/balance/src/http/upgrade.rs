@@ -6,8 +6,7 @@
 
 use super::{Body, text};
 use crate::config::Protocol;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base::base64;
 use h2::ext;
 use hyper::header::{CONNECTION, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE};
 use hyper::http::{request, response};
@@ -120,12 +119,12 @@ fn offers_h2c(protocols: &HeaderValue) -> bool {
 /// 16 bytes that nothing cached can have been an answer to.
 fn new_key() -> HeaderValue {
     let random = [(); 2].map(|()| RandomState::new().build_hasher().finish().to_ne_bytes());
-    HeaderValue::try_from(STANDARD.encode(random.concat())).expect("base64 fits into a header")
+    HeaderValue::try_from(base64::encode(&random.concat())).expect("base64 fits into a header")
 }
 
 fn accept(key: &HeaderValue) -> HeaderValue {
     let digest = sha1_smol::Sha1::from([key.as_bytes(), MARK].concat()).digest().bytes();
-    HeaderValue::try_from(STANDARD.encode(digest)).expect("base64 fits into a header")
+    HeaderValue::try_from(base64::encode(&digest)).expect("base64 fits into a header")
 }
 
 #[cfg(test)]
