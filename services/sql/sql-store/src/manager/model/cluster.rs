@@ -18,6 +18,8 @@ use std::time::Duration;
 const TICK: Duration = Duration::from_secs(1);
 /// Long enough for a round of the applier, and for calls to be sent back.
 const WAIT: Duration = Duration::from_secs(4);
+/// Longer than a batch lingers, and far shorter than any timeout.
+const MOMENT: Duration = Duration::from_millis(10);
 const LEASE: Duration = Duration::from_secs(100);
 const NEVER: Duration = Duration::from_secs(1_000_000);
 const SETTINGS: Settings = Settings {
@@ -86,6 +88,8 @@ pub enum Step {
         manager: usize,
     },
     Work(usize, Task),
+    /// A batch has lingered for long enough.
+    Linger(usize),
     Serve,
     /// A node stops waiting for a manager that has been replaced.
     TurnAway(usize),
@@ -132,6 +136,10 @@ impl Cluster {
         }
         for (number, manager) in self.serving() {
             steps.extend(manager.jobs.keys().map(|task| Step::Work(number, *task)));
+            let is_soon = |deadline| self.now < deadline && deadline <= self.now + MOMENT;
+            steps.extend(
+                manager.core.deadline().is_some_and(is_soon).then_some(Step::Linger(number)),
+            );
         }
         steps.extend(self.is_starting.then_some(Step::Serve));
         steps
@@ -165,6 +173,10 @@ impl Cluster {
                 self.step(manager, Input::Call(id, request));
             }
             Step::Work(manager, task) => self.work(manager, task),
+            Step::Linger(manager) => {
+                self.now = self.manager(manager).core.deadline().expect("it was just seen");
+                self.step(manager, Input::Tick);
+            }
             Step::Serve => {
                 if self.bug != Some(Bug::SuccessorDoesNotAwaitTheLease) {
                     self.now += LEASE;
