@@ -95,7 +95,7 @@ fn load(ours: &SqlServers, subjects: &[Subject], options: &Options) -> io::Resul
     }
     for subject in subjects {
         subject.settle();
-        warm(subject, options.rows)?;
+        warm(subject, options.rows, !only_reads)?;
     }
     Ok(())
 }
@@ -110,13 +110,18 @@ fn borders(&Options { rows, shards: parts, .. }: &Options) -> Vec<Vec<u8>> {
     keys
 }
 
-/// Reads every row by its key on every node, which brings it into the node's caches.
-fn warm(subject: &Subject, rows: usize) -> io::Result<()> {
+/// Reads every row by its key on every node, which brings it into the node's caches. Underpin caches
+/// ranges apart from rows, so for workloads that may read `ranges` it is read in a range too.
+fn warm(subject: &Subject, rows: usize, ranges: bool) -> io::Result<()> {
     for node in 0..subject.ports.len() {
         let mut conn = subject.connect(node)?;
         for first in (1..=rows).step_by(1_000) {
             let ids = Vec::from_iter((first..first + 1_000).map(|id| id.to_string())).join(",");
             execute(&mut conn, &format!("SELECT MAX(c) FROM sbtest1 WHERE id IN ({ids})"))?;
+            if ranges {
+                let range = format!("BETWEEN {first} AND {}", first + 999);
+                execute(&mut conn, &format!("SELECT MAX(c) FROM sbtest1 WHERE id {range}"))?;
+            }
         }
     }
     Ok(())
