@@ -520,16 +520,7 @@ impl Context {
 
     /// Returns soon after the caller's user is deleted or locked. End a long stream then.
     pub async fn until_shut_out(&self, caller: &Caller) {
-        self.until(|| self.users().is_shut_out(caller)).await;
-    }
-
-    /// Returns soon after the caller has lost a permission, or its user is deleted.
-    pub async fn until_denied(&self, caller: &Caller, action: &Action, resource: &str) {
-        self.until(|| !self.may(caller, action, resource)).await;
-    }
-
-    async fn until(&self, holds: impl Fn() -> bool) {
-        while !holds() {
+        while !self.users().is_shut_out(caller) {
             self.database().sleep(RECHECK).await;
         }
     }

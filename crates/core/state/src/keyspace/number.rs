@@ -44,11 +44,6 @@ pub(crate) fn add_decimal(a: &[u8], b: &[u8]) -> Result<Vec<u8>, Refusal> {
     Ok(a.plus(b)?.text())
 }
 
-/// Whether `text` is a number that [`Op::AddDecimal`](super::Op::AddDecimal) takes.
-pub fn check_decimal(text: &[u8]) -> Result<(), Refusal> {
-    Decimal::parse(text).map(|_| ())
-}
-
 /// `digits` (0 to 9, most significant first) with the last `scale` of them after the point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Decimal {
