@@ -9,7 +9,7 @@ use crate::client::placement::Fragments;
 use crate::client::reserve::ReserveUse;
 use crate::client::route::Route;
 use crate::client::tail::Tail;
-use crate::layout::{HolderId, TENURE, Tenure};
+use crate::layout::{HolderId, TENURE, Tenure, draw_client};
 use crate::message::nodes::Report;
 use crate::message::{Claim, Heartbeat, NodeState, Reply, Request};
 use crate::spill::Directory;
@@ -100,8 +100,7 @@ impl Client {
         metrics: &Registry,
     ) -> Client {
         Client {
-            // Client 0 stands for the prepared branches.
-            id: db.random().max(1),
+            id: draw_client(peers.as_ref().map_or(0, Peers::node), db.random()),
             snapshots: Snapshots::default(),
             fragments: Fragments::new(metrics),
             on_deadlock: Default::default(),

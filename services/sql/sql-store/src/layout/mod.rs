@@ -68,9 +68,23 @@ const KEYS_IN_READ: usize = 1_000;
 /// Names what holds locks: a transaction, or one named lock of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HolderId {
-    /// Drawn at random by each process.
+    /// Drawn by each process, with [`draw_client`].
     pub client: u64,
     pub number: u64,
+}
+
+/// The bits of a client's id that are random. Those above them are the low bits of its node's id.
+const CLIENT_RANDOM_BITS: u32 = 40;
+
+/// The id of a new process on a node. It is never 0, which stands for the prepared branches.
+pub fn draw_client(node: u64, random: u64) -> u64 {
+    node << CLIENT_RANDOM_BITS | (random >> (u64::BITS - CLIENT_RANDOM_BITS)).max(1)
+}
+
+/// Whether two clients are processes of one node.
+pub fn share_node(client: u64, other: u64) -> bool {
+    let node = client >> CLIENT_RANDOM_BITS;
+    node != 0 && node == other >> CLIENT_RANDOM_BITS
 }
 
 /// Where the version lies that another has replaced.

@@ -2,7 +2,7 @@
 
 use crate::clock::{database, run, sleep};
 use crate::transactions::{LONG, MINUTE, b, cluster, get, processes, set};
-use handle::peers::Network;
+use handle::peers::{Network, Node, Peers};
 use std::time::Duration;
 use underpin_sql_store::Isolation::{RepeatableRead, Serializable};
 use underpin_sql_store::Mode::{Exclusive, Shared};
@@ -36,6 +36,26 @@ fn connect(network: &Network, node: u64, alive: bool) {
 async fn fail_over(old: &Store, heir: &Store) {
     old.stop();
     heir.begin(RepeatableRead).snapshot().await.unwrap();
+}
+
+#[test]
+fn the_locks_of_a_killed_node_go_before_their_timeout_once_it_has_restarted() {
+    run(async {
+        let (network, [one, two, three], processes) = processes(Options::default()).await;
+        let _open = (writer(&two, "restarts").await, writer(&three, "stays down").await);
+        processes[1..].iter().for_each(|process| process.kill());
+        let db = one.database().clone();
+        let transport = network.join(Node { id: 2, alive: true, ..Node::default() }, &db);
+        let peers = Some(Peers::new(transport, "sql"));
+        let restarted = Store::new(db, peers, Options::default(), &Default::default());
+        sleep(SECOND).await;
+        let _new = writer(&restarted, "new").await;
+
+        sleep(3 * SECOND).await;
+        assert!(is_free(&one, "restarts").await && !is_free(&one, "stays down").await);
+        sleep(MINUTE).await;
+        assert!(is_free(&one, "stays down").await && !is_free(&one, "new").await);
+    });
 }
 
 #[test]

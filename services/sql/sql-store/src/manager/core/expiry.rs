@@ -1,7 +1,8 @@
 //! Watches the nodes: frees the locks of those that have gone silent.
 //!
 //! Silence counts only while the manager itself works. So a cluster that has lost its quorum for a
-//! while, or a manager that has paused, takes nobody's locks.
+//! while, or a manager that has paused, takes nobody's locks. A process whose node has restarted is
+//! known to be dead, so the manager does not wait for its timeout.
 
 use super::interface::{Epoch, Errand};
 use super::reclaim_roster::ReclaimRoster;
@@ -49,10 +50,10 @@ impl Expiry {
             self.sweep_at = state.holders.sweep().then(|| now + tick / 1_000);
         }
         match self.phase {
-            Phase::Resting if now >= self.rested_at + tick => {
-                let suspects = state.holders.silent_since(now.saturating_sub(tick * 2));
-                if suspects.is_empty() { self.look(state, true) } else { self.confirm(state, now) }
-            }
+            Phase::Resting if now >= self.rested_at + tick => match suspects(state).is_empty() {
+                true => self.look(state, true),
+                false => self.confirm(state, now),
+            },
             Phase::Confirming(since) if now >= since + tick * TICKS_TO_CONFIRM => {
                 self.look(state, false);
             }
@@ -102,25 +103,30 @@ impl Expiry {
         if !works || state.now > self.rested_at + state.settings.tick * TICKS_IN_ROUND_MAX {
             self.works_since = state.now;
         }
-        let silent_at = state.now.saturating_sub(state.settings.client_timeout);
-        if self.works_since < silent_at {
-            let (clients, next) =
-                (state.holders.silent_since(silent_at), state.holders.next_ticket());
-            if !clients.is_empty() {
-                clients.iter().for_each(|client| self.roster.revoke(*client, next));
-                state.start(Errand::StoreRoster(self.roster.clone()));
-                self.phase = Phase::Revoking { clients, next, silent_at };
-                return;
-            }
+        let timed_out_at = state.now.saturating_sub(state.settings.client_timeout);
+        let silent_at = if self.works_since < timed_out_at { timed_out_at } else { Duration::ZERO };
+        let silent = state.holders.silent_since(silent_at);
+        let mut clients = if works { suspects(state) } else { Vec::new() };
+        clients.retain(|client| silent.contains(client) || state.holders.has_successor(*client));
+        if clients.is_empty() {
             forget_clients(state, silent_at);
+            return self.rest(state);
         }
-        self.rest(state);
+        let next = state.holders.next_ticket();
+        clients.iter().for_each(|client| self.roster.revoke(*client, next));
+        state.start(Errand::StoreRoster(self.roster.clone()));
+        self.phase = Phase::Revoking { clients, next, silent_at };
     }
 
     fn rest(&mut self, state: &mut State) {
         (self.phase, self.rested_at) = (Phase::Resting, state.now);
         self.sweep_at = state.holders.sweep().then(|| state.now + state.settings.tick / 1_000);
     }
+}
+
+/// The clients with locks that have missed heartbeats.
+fn suspects(state: &State) -> Vec<u64> {
+    state.holders.silent_since(state.now.saturating_sub(state.settings.tick * 2))
 }
 
 fn forget_clients(state: &mut State, silent_at: Duration) {

@@ -4,7 +4,7 @@ use super::granted::Owner;
 use super::outlines::{Answers, Outlines, Wanted};
 use super::table::LockTable;
 use crate::Mode;
-use crate::layout::{HolderId, fields};
+use crate::layout::{HolderId, fields, share_node};
 use crate::lock::listing::{Listed, Lock, LockHolder, LockWait};
 use crate::lock::spilled::Outline;
 use crate::lock::{Locks, Target, branch};
@@ -490,6 +490,12 @@ impl Holders {
         let can_expire = |id: &HolderId| self.holders[id].phase != Phase::Committing;
         let has_holders = |client: &u64| self.holders_of(*client, u64::MAX).iter().any(can_expire);
         silent.map(|(client, _)| *client).filter(has_holders).collect()
+    }
+
+    /// Whether another process of a client's node has been heard of since the client fell silent.
+    pub fn has_successor(&self, client: u64) -> bool {
+        let heard_at = self.clients[&client].heard_at;
+        self.clients.iter().any(|(id, other)| share_node(client, *id) && other.heard_at > heard_at)
     }
 
     /// Drops the holders of a client whose tickets before `next` have been revoked.
