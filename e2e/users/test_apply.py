@@ -315,6 +315,13 @@ def test_rules_that_are_stored_survive_a_change_and_a_restore(tmp_path: Path) ->
     until("both users", lambda: admin.execute_command("UNDERPIN.USERS").count(wrong) == 2)
 
 
+def limit_statements(user: str, time: str) -> str:
+    """Sets the quota, and logs in: a login waits until the node has read the change."""
+    said = underpin("user", "quota", user, "--statement-time", time).stdout
+    mysql(user, "sesame").close()
+    return said
+
+
 def test_rules_limit_the_time_of_every_statement() -> None:
     admin.execute_command("ACL SETUSER analyst on >sesame %S~sql:*")
     analyst = mysql("analyst", "sesame")
@@ -328,7 +335,7 @@ def test_rules_limit_the_time_of_every_statement() -> None:
         "SET max_execution_time = 3600000",
     ):
         rows(analyst, statement)
-    said = underpin("user", "quota", "analyst", "--statement-time", "300ms").stdout
+    said = limit_statements("analyst", "300ms")
     assert said.endswith("milliseconds a statement: 300\n")
     endless = "SUM(a.id * b.id * c.id * d.id * e.id * f.id) FROM t a, t b, t c, t d, t e, t f"
     for statement in (
@@ -341,7 +348,7 @@ def test_rules_limit_the_time_of_every_statement() -> None:
     ):
         with pytest.raises(pymysql.OperationalError, match="3024"):
             rows(analyst, statement)
-    underpin("user", "quota", "analyst", "--statement-time", "0")
+    limit_statements("analyst", "0")
     assert rows(analyst, "SELECT SLEEP(0.5), COUNT(*) FROM t") == [(0, 100)]
     assert rows(analyst, "SHOW TABLES") == [("t",)]
 
@@ -358,10 +365,10 @@ def test_rules_take_back_a_change_of_a_table_that_runs_out_of_time() -> None:
         rows(hurried, statement)
     costly = "CRC32(SHA2(REPEAT('x', 1000000 + id), 512))"
     for change in (f"ADD INDEX added (({costly}))", f"ADD added BIGINT AS ({costly}) STORED"):
-        underpin("user", "quota", "hurried", "--statement-time", "1s")
+        limit_statements("hurried", "1s")
         with pytest.raises(pymysql.OperationalError, match="3024"):
             rows(hurried, f"ALTER TABLE t {change}")
-        underpin("user", "quota", "hurried", "--statement-time", "0")
+        limit_statements("hurried", "0")
         rows(hurried, "SET lock_wait_timeout = 20")
         rows(hurried, "ALTER TABLE t ADD added INT, ADD INDEX added (a)")
         rows(hurried, "ALTER TABLE t DROP INDEX added, DROP added")

@@ -40,9 +40,11 @@ fn an_applications_user_sees_roles_and_events_that_agree() {
     };
     let mut expected = ["slave"; 3];
     expected[old] = "master";
-    wait::until("one master", wait::READY, || {
-        open(addresses[old], "reader").accepted(&["SENTINEL", "REPLICAS", "mymaster"]);
-        (roles("reader") == expected).then_some(())
+    wait::until("one master with two replicas", wait::READY, || {
+        let replicas = call(&mut open(addresses[old], "reader"), "SENTINEL REPLICAS mymaster");
+        let is_up = |it: &&Reply| it.field("flags").is_some_and(|flags| flags.text() == "slave");
+        let count = replicas.items().iter().filter(is_up).count();
+        (count == 2 && roles("reader") == expected).then_some(())
     });
     assert_eq!(roles("with-one-address"), ["master"; 3]);
     check_what_needs_no_rule(&stage, (old + 1) % 3);
