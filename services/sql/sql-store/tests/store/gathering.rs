@@ -70,7 +70,7 @@ async fn slow_transactions(count: u32, apart: Duration) -> (usize, Duration) {
     let commit = |number: u32| {
         let (db, txn) = (store.database(), store.begin(RepeatableRead));
         async move {
-            let key = b(&number.to_string());
+            let key = b(number.to_string());
             db.sleep(apart * number).await;
             txn.lock(std::slice::from_ref(&key), Exclusive, LONG).await.unwrap();
             db.sleep(Duration::from_millis(64)).await;
