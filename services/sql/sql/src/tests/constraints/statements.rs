@@ -71,9 +71,13 @@ impl<'a> Round<'a> {
     /// Changes of a definition, during which other sessions go on writing.
     pub fn schema_change(&mut self) -> Vec<String> {
         let table = self.table();
+        // An index that takes the place of a foreign key's own cannot be dropped, as in MySQL.
+        let refers_by = |at| self.tables[table].foreign.iter().any(|key| key.columns == [at]);
         let changes: &[&str] = match self.random.below(3) {
             0 => &["FORCE"],
+            1 if refers_by(A) => &["ADD KEY extra (v, a)", "DROP KEY extra"],
             1 => &["ADD KEY extra (a, v)", "DROP KEY extra"],
+            _ if refers_by(ID) => &["ADD UNIQUE extra (b, id, a, p)", "DROP KEY extra"],
             _ => &["ADD UNIQUE extra (id, a, b, p)", "DROP KEY extra"],
         };
         changes.iter().map(|change| format!("ALTER TABLE t{table} {change}")).collect()
