@@ -4,7 +4,7 @@ use crate::host::Host;
 use api::Gateway;
 use base::{ConnId, Failure, NotDone};
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use underpin_gateway::resp::{Addresses, KeyCount, Member, Options, ProcessUsage, Surroundings};
 
@@ -12,14 +12,14 @@ const CONN: ConnId = ConnId(1);
 
 /// Three nodes, of which these are up.
 #[derive(Debug)]
-struct Up(&'static [u64]);
+struct Up(Mutex<&'static [u64]>);
 
 impl Surroundings for Up {
     fn nodes(&self) -> Option<Vec<Member>> {
         let plain = |id| Some((format!("db{id}"), 6379));
         Some(Vec::from_iter((1..=3).map(|id| Member {
             id,
-            takes_clients: self.0.contains(&id),
+            takes_clients: self.0.lock().unwrap().contains(&id),
             resp: Addresses { plain: plain(id), tls: None },
             sentinel: Addresses::default(),
         })))
@@ -47,8 +47,11 @@ impl Surroundings for Up {
 }
 
 fn connected(up: &'static [u64], address: &str) -> Host {
-    let mut host =
-        Host::new(Options { surroundings: Some(Arc::new(Up(up))), ..Options::default() });
+    connected_among(Arc::new(Up(Mutex::new(up))), address)
+}
+
+fn connected_among(nodes: Arc<Up>, address: &str) -> Host {
+    let mut host = Host::new(Options { surroundings: Some(nodes), ..Options::default() });
     host.open(CONN);
     host.resp.open(host.now, CONN, address.to_owned()); // The same from another address.
     host.resp.connected_to(CONN, "10.0.0.1:6379".to_owned());
@@ -88,6 +91,21 @@ fn no_master_is_named_if_none_is_up_or_the_name_is_unknown() {
     assert_eq!(replies(host, "SENTINEL GET-MASTER-ADDR-BY-NAME other"), "*-1|");
     let error = replies(host, "SENTINEL MASTER other");
     assert!(error.starts_with("-ERR No such master with that name") && error.contains("mymaster"));
+}
+
+#[test]
+fn a_subscriber_hears_only_what_changes_after_it_has_subscribed() {
+    let nodes = Arc::new(Up(Mutex::new(&[1])));
+    let host = &mut connected_among(Arc::clone(&nodes), "10.1.0.1:5000");
+    replies(host, "SENTINEL MASTERS");
+    let mut heard_after = |up, commands| {
+        *nodes.0.lock().unwrap() = up;
+        replies(host, commands);
+        host.tend();
+        String::from_utf8(host.received(CONN).to_vec()).unwrap()
+    };
+    assert_eq!(heard_after(&[2], "SUBSCRIBE +switch-master"), "");
+    assert!(heard_after(&[3], "PING").ends_with("mymaster db2 6379 db3 6379\r\n"));
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub fn lists_replicas(args: &[Bytes]) -> bool {
 /// SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE on the Sentinel port. The node is not told, so no
 /// message of an application arrives there.
 pub fn subscribe(
-    server: &Server,
+    server: &mut Server,
     conn: &mut Conn,
     spec: &Spec,
     args: &[Bytes],

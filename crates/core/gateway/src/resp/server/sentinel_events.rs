@@ -12,12 +12,8 @@ use state::keyspace::glob;
 
 /// Tells the subscribers what has changed since they were last told.
 pub fn announce(server: &mut Server, now: Time) {
-    let conns = server.conns.by_id.values().filter_map(|conn| conn.as_deref());
-    let subscribers: Vec<ConnId> = conns.filter(|it| it.hears_events).map(|it| it.id).collect();
-    if subscribers.is_empty() {
-        return server.directory.announced.clear();
-    }
-    if !server.directory.refresh(&server.options) {
+    let subscribers = Vec::from_iter(subscribers(server));
+    if subscribers.is_empty() || !server.directory.refresh(&server.options) {
         return;
     }
     let discovery::Directory { members, announced } = &mut server.directory;
@@ -40,12 +36,26 @@ pub fn announce(server: &mut Server, now: Time) {
 
 /// Notes whether a connection that subscribes to these names wants the events. A pattern on the Redis
 /// port, such as `*`, means them only if its client has asked for the replicas.
-pub fn note_subscription(server: &Server, conn: &mut Conn, kind: Kind, names: &[Bytes]) {
-    conn.hears_events |= match kind {
+pub fn note_subscription(server: &mut Server, conn: &mut Conn, kind: Kind, names: &[Bytes]) {
+    if conn.hears_events {
+        return;
+    }
+    conn.hears_events = match kind {
         Kind::Channel => names.iter().any(|name| is_event_channel(name)),
         Kind::Pattern => conn.is_of_sentinel || discovery::knows_replicas(&server.options, conn),
         Kind::Sharded => false,
     };
+    if conn.hears_events && subscribers(server).next().is_none() {
+        // What has changed while nobody listened is no event.
+        server.directory.announced.clear();
+        server.directory.refresh(&server.options);
+    }
+}
+
+/// The connections that want the events, except one that is being worked on.
+fn subscribers(server: &Server) -> impl Iterator<Item = ConnId> {
+    let conns = server.conns.by_id.values().filter_map(|conn| conn.as_deref());
+    conns.filter(|it| it.hears_events).map(|it| it.id)
 }
 
 /// The channels and texts that say how one ranking of the nodes has become another.
