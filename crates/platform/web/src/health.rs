@@ -3,9 +3,9 @@
 //! Alive means that the node's thread answers; nothing else is worth a restart. Ready means that
 //! requests get done: every shard with a replica here has a leader that this node knows, and the
 //! replica has caught up with that leader, so that another node may be stopped. The node's
-//! replicas of leaderless buckets must be loaded too. What only makes the node poorer (a full disk,
-//! a peer that is away) is told by `?verbose` and in the metrics, and does not take the node out of
-//! rotation: its neighbours would get no better.
+//! replicas of leaderless buckets must be loaded too, and it must have read the users. What only makes
+//! the node poorer (a full disk, a peer that is away) is told by `?verbose` and in the metrics, and
+//! does not take the node out of rotation: its neighbours would get no better.
 
 use crate::Site;
 use api::Status;
@@ -47,6 +47,10 @@ pub(crate) async fn ready(State(site): State<Arc<Site>>, uri: Uri) -> Response {
     let mut checks = look(&site).await;
     if let Some(context) = &site.context {
         let objections = context.objections_to_readiness().await;
+        let mut objections = Vec::from_iter(objections.iter().map(ToString::to_string));
+        if site.permissions.as_ref().is_some_and(|users| !users.are_known()) {
+            objections.push("users: they have not been read yet, so nobody can log in".into());
+        }
         if !objections.is_empty() && !awaits_a_founder(&site).await {
             let node = context.node();
             checks.extend(objections.iter().map(|it| Check::Bad(format!("n{node} {it}"))));

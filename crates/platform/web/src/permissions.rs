@@ -22,6 +22,9 @@ use std::sync::Arc;
 
 /// The users' rules, and what they say about commands.
 pub trait Permissions: Debug + Send + Sync {
+    /// Whether the node has read the users since it started. Until then, nobody can log in.
+    fn are_known(&self) -> bool;
+
     /// The user who has this name now.
     fn user(&self, name: &[u8]) -> Option<User>;
 

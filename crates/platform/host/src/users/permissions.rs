@@ -10,6 +10,10 @@ use std::sync::Arc;
 pub struct Permissions(pub Arc<Book>);
 
 impl web::Permissions for Permissions {
+    fn are_known(&self) -> bool {
+        self.0.generation() > 0
+    }
+
     fn user(&self, name: &[u8]) -> Option<User> {
         self.0.with_creation(name, |user, _| user.clone())
     }
