@@ -116,6 +116,16 @@
 //! just before the kill, ten commits of a row of shop.late and the message <i> for the topic orders
 //! ```
 //!
+//! Format 15, on one node, what the first had and:
+//!
+//! ```text
+//! SET large <12,000,000 x>; shop.items (id INT AUTO_INCREMENT PRIMARY KEY, note LONGTEXT) with such a note
+//! shop.gone (id) from 1 to 1,000, split into a shard of its own; the user ann with MySQL's hash of `old`;
+//! the user bob with the passwords `new` and `old`, and 30 s for a statement; a restart, and after it:
+//! TRUNCATE shop.gone, and then the row 7; ten more items, with the notes 0 to 9;
+//! in one pipeline, HSET hash f<i> <i>, INCR count and RPUSH list <i>, from 0 to 99
+//! ```
+//!
 //! Format 2 of the rows of files (`files-2`), what the first had and:
 //!
 //! ```text
@@ -290,6 +300,32 @@ fn locks_acls_and_notifications_of_files_open_whole() {
         assert!(found.contains(stored), "{query}: {found}");
     }
     assert!(output_of(&dev, &["topic", "consume", "events"]).contains(r#""key":"kept""#));
+}
+
+#[test]
+fn the_large_values_dropped_ranges_and_passwords_of_format_15_open_whole() {
+    let dev = opened("format-15.tar.gz", 2_008);
+    let value = |query: &str| output_of(&dev, &["sql", query]).lines().last().unwrap().to_owned();
+    assert_eq!(value("SELECT note = REPEAT('x', 12000000) FROM shop.items WHERE id = 1"), "1");
+    assert_eq!(value("SELECT GROUP_CONCAT(id) FROM shop.gone"), "7");
+    output_of(&dev, &["sql", "INSERT INTO shop.items (note) VALUES ('next')"]);
+    let notes = value("SELECT GROUP_CONCAT(note ORDER BY id) FROM shop.items WHERE id > 1");
+    assert_eq!(notes, "0,1,2,3,4,5,6,7,8,9,next");
+
+    let mut conn = Conn::open(dev.addresses()[0], wait::READY).unwrap();
+    assert!(conn.accepted(&["GET", "large"]).text() == "x".repeat(12_000_000));
+    assert_eq!(conn.accepted(&["GET", "count"]).text(), "100");
+    let list = conn.accepted(&["LRANGE", "list", "0", "-1"]);
+    assert!(list.items().iter().map(resp::Reply::text).eq((0..100).map(|it| it.to_string())));
+    for number in 0..100 {
+        let field = conn.accepted(&["HGET", "hash", &format!("f{number}")]);
+        assert_eq!(field.text(), number.to_string());
+    }
+    let quota = output_of(&dev, &["user", "quota", "bob"]);
+    assert!(quota.contains("milliseconds a statement: 30000"), "{quota}");
+    for (user, password) in [("ann", "old"), ("bob", "old"), ("bob", "new")] {
+        conn.accepted(&["AUTH", user, password]);
+    }
 }
 
 #[test]
