@@ -1,4 +1,4 @@
-//! Every path and every symbol that `ARCHITECTURE.md` names exists.
+//! Every path and every symbol that the maps of the code name exists.
 //!
 //! A code span is a path if it has a slash or a file's ending (looked up from the root and from
 //! `crates/` and its groups), and a symbol if it is `CamelCase`, `called()` or has `::` between its
@@ -6,23 +6,23 @@
 
 use super::{Problem, Source, has, markdown};
 
-/// The page.
-pub const PAGE: &str = "ARCHITECTURE.md";
+/// The pages that are such maps.
+pub const PAGES: [&str; 2] = ["ARCHITECTURE.md", "docs/design/requests.md"];
 
 /// The folders that hold the crates below `crates/`, the innermost first.
 pub(super) const GROUPS: &[&str] =
     &["crates/core/", "crates/platform/", "crates/sdk/", "crates/programs/", "crates/"];
 
-/// Checks the page's text against the repository's files.
-pub fn check(text: &str, paths: &[String], sources: &[Source]) -> Vec<Problem> {
+/// Checks a page's text against the repository's files.
+pub fn check(page: &str, text: &str, paths: &[String], sources: &[Source]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (span, line) in markdown::code_spans(text) {
         if is_path(span) {
             if !path_exists(span, paths) {
-                problems.push(Problem::in_line(PAGE, line, format!("there is no {span}")));
+                problems.push(Problem::in_line(page, line, format!("there is no {span}")));
             }
         } else if is_symbol(span) && !symbol_exists(span, sources) {
-            problems.push(Problem::in_line(PAGE, line, format!("nothing is called {span}")));
+            problems.push(Problem::in_line(page, line, format!("nothing is called {span}")));
         }
     }
     problems
@@ -114,7 +114,7 @@ mod tests {
             "/// Doc\npub struct Request;\npub enum Call {\n    Walk,\n}\nimpl Request { pub(crate) async fn send(&self) {} }\n",
         )];
         let paths = ["crates/core/node/src/api.rs".to_string(), "docs/status.md".to_string()];
-        check(text, &paths, &sources).iter().map(Problem::to_string).collect()
+        check(PAGES[0], text, &paths, &sources).iter().map(Problem::to_string).collect()
     }
 
     #[test]

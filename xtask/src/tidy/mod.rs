@@ -84,11 +84,10 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     problems.extend(arrows::check(&repository.manifests()));
     problems
         .extend(dependencies::check(&repository.manifests(), repository.text(dependencies::PAGE)));
-    problems.extend(architecture::check(
-        repository.text(architecture::PAGE),
-        &repository.paths,
-        sources,
-    ));
+    for page in architecture::PAGES {
+        let text = repository.text(page);
+        problems.extend(architecture::check(page, text, &repository.paths, sources));
+    }
     problems.extend(links::check(sources, &repository.paths));
     problems.extend(leftovers::check(sources));
     problems.extend(layers::check(sources));

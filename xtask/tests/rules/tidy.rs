@@ -35,8 +35,10 @@ fn every_borrowed_crate_is_explained() {
 #[test]
 fn the_map_shows_what_is_there() {
     let repository = Repository::open();
-    let page = repository.text(architecture::PAGE);
-    none(architecture::check(page, &repository.paths, &repository.sources));
+    for page in architecture::PAGES {
+        let text = repository.text(page);
+        none(architecture::check(page, text, &repository.paths, &repository.sources));
+    }
 }
 
 #[test]
