@@ -20,6 +20,8 @@ use std::sync::Arc;
 
 pub async fn execute(session: &Session, cx: &Context, statement: &Statement) -> Result<()> {
     let accounts = &Accounts::new(session, cx);
+    // A user may just have been created or deleted through another node or protocol.
+    accounts.users.context.users().catch_up().await;
     match statement {
         Statement::Create { users, if_not_exists, options } => {
             users::create(accounts, users, *if_not_exists, options).await
