@@ -18,8 +18,15 @@ pub fn markdown(dev: &Dev) -> String {
         dev.addresses()[0],
         &["UNDERPIN.BUCKET", "LIMIT", "1", "1gb", "noeviction"],
     );
-    // These appear last, since they need an exchange with a peer, a count of the keys and a new map.
-    let late = ["underpin_peer_clock_offset_seconds{", "underpin_keys{", "underpin_cache_"];
+    // These appear last. They need an exchange with a peer, a count of the keys, a new map and a
+    // measurement of the sizes.
+    let late = [
+        "underpin_peer_clock_offset_seconds{",
+        "underpin_keys{",
+        "underpin_cache_",
+        "underpin_usage_bytes{",
+        "underpin_usage_total_bytes{",
+    ];
     let node = wait::until("all metrics of a node", wait::READY, || {
         fetch(http_address(dev), "/metrics")
             .filter(|page| late.iter().all(|name| page.contains(name)))
