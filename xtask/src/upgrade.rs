@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 /// The commit of the previous release.
-const PREVIOUS: &str = "6d5ebcbe";
+const PREVIOUS: &str = "cf29ebf4";
 
 /// Runs the check.
 pub fn run() -> ExitCode {

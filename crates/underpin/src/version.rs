@@ -2,7 +2,7 @@
 
 /// The number of the newest layout of logs and tables that this build writes. Once it is released, a
 /// data directory of it is kept in `e2e/tests/e2e/stored`.
-const DATA_FORMAT: u32 = 15;
+const DATA_FORMAT: u32 = 16;
 
 /// The version, and after it the commit and the data format. Scripts read the first word.
 pub fn long() -> String {

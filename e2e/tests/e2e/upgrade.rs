@@ -67,7 +67,7 @@ fn a_cluster_is_upgraded_rolled_back_and_finalized_under_load() {
     stop(&mut cluster, 1);
     cluster.binaries.insert(1, old);
     let (_, said) = cluster.start_in_vain(1);
-    assert!(said.contains("has directory format 3"), "{said}");
+    assert!(said.contains("has directory format 4"), "{said}");
     cluster.binaries.clear();
     cluster.kill_all();
     let cluster = cluster.started();
@@ -93,23 +93,24 @@ fn a_node_refuses_to_start_until_the_previous_upgrade_is_finalized() {
     let setup = Setup { binary: Some(&old), ..Setup::default() };
     let mut cluster = Servers::formatted_with(3, &setup).set(MANUAL).started();
     let mut stored = Stored::new(&cluster);
+    await_directory_format(&cluster, 2);
     stop(&mut cluster, 0);
     cluster.binaries.remove(&0);
     let (status, said) = cluster.start_in_vain(0);
     assert!(!status.success() && said.contains("underpin upgrade finalize"), "{said}");
-    assert_eq!(directory_format(&cluster), "underpin directory 1");
+    assert_eq!(directory_format(&cluster), "underpin directory 2");
 
     // The message says what to do.
     cluster.binaries.insert(0, old.clone());
     let mut cluster = cluster.started();
-    await_version(&cluster, 0, "0.2");
+    await_version(&cluster, 0, "0.3");
     wait::until("the finalization", wait::READY, || {
         run(&old, cluster.address(0), &["upgrade", "finalize"], "").status.success().then_some(())
     });
     stop(&mut cluster, 0);
     cluster.binaries.remove(&0);
     let cluster = cluster.started();
-    await_version(&cluster, 0, "0.3");
+    await_version(&cluster, 0, "0.4");
     stored.look(&cluster);
 }
 
@@ -119,12 +120,12 @@ fn older_data_rises_to_the_previous_version_while_a_node_is_down() {
     let old = previous_release();
     let setup = Setup { binary: Some(&old), ..Setup::default() };
     let mut cluster = Servers::formatted_with(3, &setup).set(MANUAL).started();
-    await_version(&cluster, 0, "0.2");
+    await_version(&cluster, 0, "0.3");
     cluster.kill_all();
     cluster.binaries.clear();
     (0..2).for_each(|node| Cluster::start(&mut cluster, node));
-    await_version(&cluster, 0, "0.3");
-    await_directory_format(&cluster, 2);
+    await_version(&cluster, 0, "0.4");
+    await_directory_format(&cluster, 3);
 }
 
 #[test]
@@ -132,13 +133,9 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     let mut cluster = Servers::formatted(3);
     cluster.start_with_setting(1, MANUAL);
     let mut cluster = cluster.started();
-    await_version(&cluster, 0, "0.3");
+    await_version(&cluster, 0, "0.4");
     assert!(cluster.tell(0, &["status"]).contains("run: underpin upgrade finalize"));
     assert!(http::get(cluster.http(0), "/v1/status?brief").unwrap().contains("not finalized"));
-    // The previous release would disable a user who has this rule.
-    let quota = ["user", "quota", "default", "--statement-time", "1h"];
-    let refused = run(place::underpin(), cluster.address(0), &quota, "");
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("is finalized"), "{refused:?}");
 
     stop(&mut cluster, 2);
     wait::until("node 3 to count as down", wait::READY, || {
@@ -146,7 +143,7 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
     });
     let refused = run(place::underpin(), cluster.address(0), &["upgrade", "finalize"], "");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("n3 is down"), "{refused:?}");
-    await_directory_format(&cluster, 2);
+    await_directory_format(&cluster, 3);
 
     let cluster = cluster.started();
     wait::until("the finalization", wait::READY, || {
@@ -154,27 +151,26 @@ fn one_node_holds_the_cluster_version_back_until_it_is_finalized() {
         done.status.success().then_some(())
     });
     for node in 0..3 {
-        assert!(await_version(&cluster, node, "0.4")["upgrade"].is_null());
+        assert!(await_version(&cluster, node, "0.5")["upgrade"].is_null());
     }
-    await_directory_format(&cluster, 3);
-    cluster.tell(0, &quota);
+    await_directory_format(&cluster, 4);
 }
 
 #[test]
 fn a_new_cluster_is_finalized_at_once_and_one_of_the_previous_version_is_not() {
-    await_version(&Servers::formatted(1).started(), 0, "0.4");
+    await_version(&Servers::formatted(1).started(), 0, "0.5");
 
     let mut cluster = Servers::formatted(1);
     cluster.start_with_setting(0, MANUAL);
     cluster::ready(&cluster);
-    await_directory_format(&cluster, 2);
+    await_directory_format(&cluster, 3);
     stop(&mut cluster, 0);
     let cluster = cluster.started();
     // A node looks at its record four times a second.
     wait::until("some looks", wait::READY, || {
         cluster::status(cluster.address(0)).filter(|it| it["uptime_ms"].as_u64() > Some(2_000))
     });
-    assert!(cluster.tell(0, &["status"]).contains("nodes can go back to 0.3"));
+    assert!(cluster.tell(0, &["status"]).contains("nodes can go back to 0.4"));
 }
 
 fn previous_release() -> PathBuf {

@@ -12,16 +12,16 @@ use std::fmt;
 pub enum ClusterVersion {
     /// Also what a node assumes until it has read the cluster's map.
     #[default]
-    V0_3 = 23,
-    /// This release.
     V0_4 = 24,
+    /// This release.
+    V0_5 = 25,
 }
 
 impl ClusterVersion {
     /// The oldest release that may be a peer of this one.
-    pub const PREVIOUS: ClusterVersion = ClusterVersion::V0_3;
+    pub const PREVIOUS: ClusterVersion = ClusterVersion::V0_4;
     /// This release.
-    pub const LATEST: ClusterVersion = ClusterVersion::V0_4;
+    pub const LATEST: ClusterVersion = ClusterVersion::V0_5;
 
     /// The version of a cluster at this apply level. Lower levels count as the previous release,
     /// since older data rises to its level at once.
@@ -38,8 +38,8 @@ impl ClusterVersion {
 impl fmt::Display for ClusterVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            ClusterVersion::V0_3 => "0.3",
             ClusterVersion::V0_4 => "0.4",
+            ClusterVersion::V0_5 => "0.5",
         })
     }
 }

@@ -275,8 +275,8 @@ pub fn raise_format(disk: &mut dyn Disk, version: ClusterVersion) -> Result<(), 
 /// The format of a directory whose cluster has reached this version.
 fn format_of(version: ClusterVersion) -> u32 {
     match version {
-        ClusterVersion::V0_3 => 2,
         ClusterVersion::V0_4 => 3,
+        ClusterVersion::V0_5 => 4,
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{Link, covering_prefix, failed, unexpected};
 use api::leaderless::Ask;
 use api::watch::{self, KeyChange, Seen, Watch, Watched};
 use api::{Call, Reply};
-use base::{Bytes, ClusterVersion, KeyRange, ShardId};
+use base::{Bytes, KeyRange, ShardId};
 use handle::db::{Bucket, Change, Changes, Error, Page, Position, Shard, Version, Versioned};
 use state::keyspace::row::{Kind, Row};
 use state::keyspace::sharded::{is_ordered, is_sharded};
@@ -98,10 +98,6 @@ pub async fn sizes(
     ranges: Vec<KeyRange>,
     timeout: Duration,
 ) -> Result<Vec<u64>, Error> {
-    if link.node.cluster_version() < ClusterVersion::V0_4 {
-        let why = "sizes are known once the upgrade is finalized; run `underpin upgrade finalize`";
-        return Err(Error::Refused(why.into()));
-    }
     let (number, has_leader) = match find(&link, &bucket, timeout).await {
         Ok(Some(number)) => (number, true),
         Ok(None) => return Ok(vec![0; ranges.len()]),

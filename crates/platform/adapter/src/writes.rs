@@ -5,7 +5,7 @@ use crate::buckets::{find, find_or_create};
 use crate::reads::{list_shards, scan};
 use crate::{Link, drops, failed, unexpected};
 use api::{Call, Reply};
-use base::{Bytes, ClusterVersion, KeyRange, ShardId};
+use base::{Bytes, KeyRange, ShardId};
 use handle::db::{Bucket, Commit, Error, Version, Write};
 use state::keyspace::guarded::Guarded;
 use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
@@ -96,8 +96,7 @@ pub async fn empty_shard(
     range: KeyRange,
     timeout: Duration,
 ) -> Result<bool, Error> {
-    let is_known = link.node.cluster_version() >= ClusterVersion::V0_4;
-    let Some(number) = find(&link, &bucket, timeout).await?.filter(|_| is_known) else {
+    let Some(number) = find(&link, &bucket, timeout).await? else {
         return Ok(false);
     };
     let shards = list_shards(&link, number, range.clone(), timeout).await?;

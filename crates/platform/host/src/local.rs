@@ -233,8 +233,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         other_ports.insert(0, ("zookeeper", port(1)));
         let metrics = Arc::clone(&facts.metrics);
         let observe = move |group, us| metrics.commands.observe(group, Duration::from_micros(us));
-        let rules =
-            users::rules::NodeRules { services: declarations, metrics: Arc::clone(&facts.metrics) };
+        let rules = users::rules::NodeRules { services: declarations };
         let redis = Resp::new(resp::Options {
             rule_check: Some(Arc::new(rules)),
             observer: Some(resp::CommandObserver(Arc::new(observe))),

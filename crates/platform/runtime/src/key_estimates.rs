@@ -89,12 +89,8 @@ async fn of_ordered(cluster: &Cluster, bucket: Bucket) -> Option<u64> {
         rest.start = next;
     }
     let sample = KeyRange { end: Some(rest.start.clone()), ..KeyRange::all() };
-    // The nodes of the previous release do not know sizes.
-    let knows_sizes = cluster.cluster_version() >= base::ClusterVersion::V0_4;
-    let all = if knows_sizes { Walk::Sizes(vec![sample, rest]) } else { Walk::Count };
-    match walk(cluster, bucket, all, Eventual).await? {
+    match walk(cluster, bucket, Walk::Sizes(vec![sample, rest]), Eventual).await? {
         WalkReply::Sizes(sizes) => Some(scaled(keys, *sizes.first()?, sizes.iter().sum())),
-        WalkReply::Count(keys) => Some(keys),
         _ => None,
     }
 }

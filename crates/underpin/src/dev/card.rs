@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn the_card_reads_like_this() {
         let expected = "\
-underpin 0.4.0 · dev cluster · 3 nodes in one process                    ready in 0.42 s
+underpin 0.5.0 · dev cluster · 3 nodes in one process                    ready in 0.42 s
 
   Data     temporary, deleted on exit   keep it:  underpin dev --data ./underpin-data
   Safety   synced to disk before it is acknowledged · no TLS, no password, loopback only

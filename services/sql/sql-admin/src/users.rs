@@ -2,7 +2,7 @@
 
 use super::accounts::{Accounts, failed};
 use super::roles;
-use kit::{ClusterVersion, Credentials, Denied, KeptPassword, LoginKind, MysqlHash, UserChange};
+use kit::{Credentials, Denied, KeptPassword, LoginKind, UserChange};
 use ring::rand::{SecureRandom, SystemRandom};
 use sql_engine::access;
 use sql_engine::syntax::account::{Identified, Options, Password, Roles, SecondPassword, User};
@@ -63,7 +63,7 @@ pub async fn create(
             _ if options.is_role => None,
             Some(Password::Given(password)) => Some(password.clone().into()),
             Some(Password::Hash(hash)) => {
-                change.mysql_hash = Some(storable(accounts, hash)?);
+                change.mysql_hash = Some(hash.clone());
                 None
             }
             Some(Password::Hidden) => Some(unknown_password(accounts, user)?.into()),
@@ -110,7 +110,7 @@ pub async fn alter(
                 Some(password.clone().into())
             }
             Some(Password::Hash(hash)) => {
-                change.mysql_hash = Some(storable(accounts, hash)?);
+                change.mysql_hash = Some(hash.clone());
                 None
             }
             Some(Password::Hidden) if !accounts.users.has_password(account).await => {
@@ -270,14 +270,6 @@ fn warn_of_administrator(accounts: &Accounts<'_>, account: &Account) {
         );
         accounts.cx.record(Level::Warning, Error::new(1235, message));
     }
-}
-
-/// A node of the previous release could not check a password against a hash.
-fn storable(accounts: &Accounts<'_>, hash: &MysqlHash) -> Result<MysqlHash> {
-    if accounts.users.context.cluster_version() < ClusterVersion::V0_4 {
-        return Err(Error::unsupported("hashed passwords before the upgrade is finalized"));
-    }
-    Ok(hash.clone())
 }
 
 /// Adds to a change which password stays beside its new one. As in MySQL, a second password lasts

@@ -111,7 +111,7 @@ impl Import<'_> {
         for finding in self.watch(cluster, "CHECK REPLICATION SOURCE", self.is_interrupted)? {
             let (kind, effect) = (&finding["Kind"], finding["Effect"].clone());
             match kind.as_str() {
-                "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" | "UPGRADE" if !follows => {}
+                "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" if !follows => {}
                 "ACCOUNT" if self.copies_accounts && !self.only_checks => {}
                 "ACCOUNT" => report::say(&effect),
                 "SETTING" | "DATABASE" | "FILTER" | "ROW" => fatal.push(effect),

@@ -66,7 +66,7 @@ pub use options::Options;
 pub use spill::Multimap;
 pub use types::{
     Committed, Direction, EVENT_BYTES_MAX, Error, Isolation, KEPT_BYTES_MAX, KEY_BYTES_MAX, Locked,
-    MESSAGE_BYTES_MAX, Mode, Result, Snapshot, TRANSACTION_BYTES_MAX, View, Wait, value_bytes_max,
+    MESSAGE_BYTES_MAX, Mode, Result, Snapshot, TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX, View, Wait,
 };
 
 use handle::locked;

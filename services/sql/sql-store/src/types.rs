@@ -1,14 +1,15 @@
 //! The plain values of the interface.
 
 use bytes::Bytes;
-use kit::ClusterVersion;
 use kit::restore::UNFINISHED_MESSAGE;
 use std::fmt;
 use std::time::Duration;
 
 /// The longest key.
 pub const KEY_BYTES_MAX: usize = 15 << 10;
-/// The longest message for a queue, and the longest value before cluster version 0.4.
+/// The longest value. A row can hold 16 MiB in one column, and MySQL's 64 KiB in the others.
+pub const VALUE_BYTES_MAX: usize = (16 << 20) + (64 << 10);
+/// The longest message for a queue.
 pub const MESSAGE_BYTES_MAX: usize = (4 << 20) - (32 << 10);
 /// The most that one transaction may write: keys, values and events together.
 pub const TRANSACTION_BYTES_MAX: usize = 16 << 30;
@@ -16,11 +17,6 @@ pub const TRANSACTION_BYTES_MAX: usize = 16 << 30;
 pub const EVENT_BYTES_MAX: usize = (3 << 30) - (1 << 20);
 /// The most that a transaction may write if it must stay in memory, as a branch must.
 pub const KEPT_BYTES_MAX: usize = 1 << 30;
-
-/// The longest value. A row can hold 16 MiB in one column, and MySQL's 64 KiB in the others.
-pub fn value_bytes_max(version: ClusterVersion) -> usize {
-    if version >= ClusterVersion::V0_4 { (16 << 20) + (64 << 10) } else { MESSAGE_BYTES_MAX }
-}
 
 /// What the plain reads of a transaction see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -163,7 +163,4 @@ impl std::fmt::Debug for CommandObserver {
 pub trait RuleCheck: std::fmt::Debug + Send + Sync {
     /// Says why the pattern of a `%S~` rule could never allow anything.
     fn check_service_pattern(&self, pattern: &[u8]) -> Result<(), String>;
-
-    /// The cluster version, as far as the node knows it.
-    fn cluster_version(&self) -> base::ClusterVersion;
 }

@@ -12,7 +12,7 @@ use crate::core::peer::Message;
 use crate::core::shard_ids::{KV, is_dynamic};
 use crate::tasks::Context;
 use algorithms::raft::Change;
-use base::{ClusterVersion, Index, Membership, NodeId, ReplicaId, ShardId};
+use base::{Index, Membership, NodeId, ReplicaId, ShardId};
 use state::ShardKind;
 use state::meta::{Command, succeeds, successor};
 
@@ -53,7 +53,7 @@ pub(crate) fn remove(cx: &mut Context, node: NodeId, id: ShardId, replica: Repli
 
 /// Names the committed members of the databases that have not answered yet to their nodes.
 pub(crate) fn name_successors(cx: &mut Context) {
-    if !cx.store.leads(KV) || cx.core.version < ClusterVersion::V0_4 {
+    if !cx.store.leads(KV) {
         return;
     }
     let shard = &cx.store.replicas[&KV];

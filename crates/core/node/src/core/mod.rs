@@ -45,8 +45,8 @@ use api::trace::{Context, Step};
 use api::{Answer, Reply, Request, channel};
 use base::codec::Writer;
 use base::{
-    Bytes, ClusterVersion, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random,
-    Refusal, ReplicaId, ShardId, Stamp, Time,
+    Bytes, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random, Refusal, ReplicaId,
+    ShardId, Stamp, Time,
 };
 use client_cache::Cached;
 use descriptor::DataIds;
@@ -172,8 +172,6 @@ pub(crate) struct Core {
     /// What the tables have last reported.
     pub tables: Arc<Report>,
     pub throttle: throttle::Throttle,
-    /// The cluster's version, which says what may be sent and stored.
-    pub version: ClusterVersion,
     /// Bytes of large answers to this turn's reads.
     pub answered_bytes: usize,
     /// What is applied here of the keys when answers go out.
@@ -245,7 +243,6 @@ impl Core {
             room: Room::Ample,
             tables: Arc::new(Report { spare_bytes: u64::MAX, ..Report::default() }),
             throttle: Default::default(),
-            version: ClusterVersion::PREVIOUS,
             work: Work::default(),
             traces: Traces::new(boot.boot),
             expired_keys: 0,

@@ -10,7 +10,7 @@
 use super::Core;
 use super::peer::{DiskState, Message};
 use base::time::SECOND;
-use base::{ClusterVersion, Membership, Mono, NodeId};
+use base::{Membership, Mono, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -102,7 +102,7 @@ impl Core {
         let is_news = state.is_damaged != told.is_damaged
             || state.pressure.abs_diff(told.pressure) >= TOLD_STEP
             || [state.pressure, told.pressure].iter().any(|it| [0, PRESSURE_MAX].contains(it));
-        if state != told && is_news && self.version >= ClusterVersion::V0_4 {
+        if state != told && is_news {
             self.throttle.told = state;
             self.broadcast(&Message::Disk(state));
         }

@@ -11,7 +11,7 @@ use crate::tasks::ids::{self, Ids};
 use crate::tasks::{Context, leaderless, snapshot_read};
 use api::leaderless::Ask;
 use api::{Answer, Call, FromConn, Reply, Request, log};
-use base::{ClusterVersion, Failure, Index, NotDone, Refusal, ShardId, Stamp};
+use base::{Failure, Index, NotDone, Refusal, ShardId, Stamp};
 use state::keyspace::sharded::{SYSTEM_VALUE_BYTES_MAX, is_sharded, is_system};
 use state::kv::{SESSION_COST_MAX, WHOLE_BYTES_MAX};
 use state::meta;
@@ -258,9 +258,6 @@ impl Node {
             let why = if self.is_cut_off() { Failure::NotDone(NotDone::NoQuorum) } else { BUSY };
             return self.core.reply(origin, Err(why));
         }
-        if let Call::Watch(watch) = &mut request.call {
-            watch.is_brief &= self.core.version >= ClusterVersion::V0_4;
-        }
         if let Call::Members(command) = &mut request.call
             && let Some(result) = self.prepare_change(command)
         {
@@ -293,7 +290,7 @@ impl Node {
             }
             Ok(Route::One(shard)) => self.send_to(shard, request),
             Ok(Route::Unknown) => self.router.streams.enqueue(request),
-            Ok(Route::Several) => match fits_frame(&request.call, self.core.version) {
+            Ok(Route::Several) => match fits_frame(&request.call) {
                 Ok(()) => self.router.streams.enqueue(request),
                 Err(refusal) => self.core.reply(origin, Err(Failure::Refused(refusal))),
             },
@@ -302,7 +299,7 @@ impl Node {
     }
 
     /// Gives a new bucket the cluster's default number of replicas if it names none. Answers a
-    /// finalization that is needless or premature, which a leader of the previous release cannot judge.
+    /// finalization that is needless or premature.
     fn prepare_change(&self, command: &mut meta::Command) -> Option<Result<Reply, Failure>> {
         let map = &self.cluster.map;
         match command {
@@ -350,7 +347,6 @@ impl Node {
         match call {
             Call::Kv(batch) | Call::Once { batch, .. } => {
                 let mut limits = self.core.options.limits.clone();
-                limits.has_large_strings = self.core.version >= ClusterVersion::V0_4;
                 // In a session, a request is carried out in one go.
                 if matches!(call, Call::Once { .. }) {
                     limits.batch_bytes_max = limits.batch_bytes_max.min(WHOLE_BYTES_MAX);
@@ -366,12 +362,9 @@ impl Node {
 
 /// Refuses a request over several shards whose parts would be too large for one entry each. A
 /// service may write its largest value together with the records about it.
-fn fits_frame(call: &Call, version: ClusterVersion) -> Result<(), Refusal> {
+fn fits_frame(call: &Call) -> Result<(), Refusal> {
     let (seen, allowed) = match call {
-        Call::Kv(batch)
-            if version >= ClusterVersion::V0_4
-                && batch.ops.first().is_some_and(|(bucket, _)| is_system(*bucket)) =>
-        {
+        Call::Kv(batch) if batch.ops.first().is_some_and(|(bucket, _)| is_system(*bucket)) => {
             (batch.bytes(), SYSTEM_VALUE_BYTES_MAX + (2 << 20))
         }
         Call::Kv(batch) => (batch.bytes(), WHOLE_BYTES_MAX),

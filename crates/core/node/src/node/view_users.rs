@@ -6,7 +6,7 @@ use super::Node;
 use crate::core::peer::Message;
 use api::Call;
 use api::leaderless::Ask;
-use base::{ClusterVersion, ConnId};
+use base::ConnId;
 use state::kv::scan::{Walk, WalkRequest};
 use std::collections::BTreeMap;
 
@@ -40,9 +40,7 @@ impl Node {
     pub(super) fn abandon_views(&mut self, conn: ConnId) {
         for (name, _) in self.view_users.0.extract_if(.., |_, user| *user == conn) {
             self.store.scans.abandon_view(&self.core, name);
-            if self.core.version >= ClusterVersion::V0_4 {
-                self.core.broadcast(&Message::ViewAbandoned(name));
-            }
+            self.core.broadcast(&Message::ViewAbandoned(name));
         }
     }
 }

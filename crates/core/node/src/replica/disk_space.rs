@@ -27,7 +27,7 @@ use crate::core::Core;
 use crate::core::effect::Room;
 use crate::core::peer::Message;
 use algorithms::raft;
-use base::{ClusterVersion, Mono, NodeId, ReplicaId, ShardId};
+use base::{Mono, NodeId, ReplicaId, ShardId};
 use state::ShardKind;
 use state::keyspace::sharded::is_system;
 use state::kv::Bucket;
@@ -209,8 +209,7 @@ pub(super) fn note_refusal(core: &mut Core, replica: &mut Replica, leader: NodeI
     let refusals = replica.member.refusals.take().filter(|refusals| refusals.last == last);
     let mut refusals = refusals.unwrap_or(Refusals { last, ask_at: now + patience });
     let may_go = !matches!(descriptor.kind, ShardKind::Meta | ShardKind::Tree)
-        && !descriptor.spaces.is_empty()
-        && core.version >= ClusterVersion::V0_4;
+        && !descriptor.spaces.is_empty();
     if may_go && refusals.ask_at <= now {
         refusals.ask_at = now + patience / 4;
         core.send(leader, &Message::NoRoom { shard: replica.id, replica: descriptor.replica });

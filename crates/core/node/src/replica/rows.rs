@@ -95,8 +95,6 @@ pub(super) struct LeaderState<'a> {
     pub subscribers: &'a Subscribers,
     /// Which keyspace notifications to publish.
     pub events: Events,
-    /// See [`Rows::has_large_strings`].
-    pub has_large_strings: bool,
 }
 
 /// Rows as they are in memory, looked up as somebody asks for them: nothing was declared, so nothing is
@@ -267,10 +265,6 @@ impl Rows for View<'_> {
 
     fn led_since(&self) -> Stamp {
         self.lead.as_ref().map_or(Stamp(0), |lead| lead.since)
-    }
-
-    fn has_large_strings(&self) -> bool {
-        self.lead.as_ref().is_some_and(|lead| lead.has_large_strings)
     }
 
     fn events(&self) -> Events {

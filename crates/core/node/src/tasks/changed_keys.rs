@@ -8,7 +8,7 @@ use super::{Context, Purpose, gone};
 use crate::core::{Origin, TRY_AGAIN};
 use api::watch::{KeyChange, Seen, Version, Watch, Watched};
 use api::{BYTES_IN_FLIGHT_MAX, Call, Reply};
-use base::{Bytes, ClusterVersion, Failure, KeyRange, Mono, NotDone, ShardId};
+use base::{Bytes, Failure, KeyRange, Mono, NotDone, ShardId};
 use state::keyspace::row::{Kind, Row};
 use state::kv::{Answer, Bucket, Outcome};
 use std::collections::BTreeMap;
@@ -97,8 +97,8 @@ impl ChangedKeys {
                 Some(seen) if it.bytes >= ANSWER_BYTES => it.add(shard, Seen::nothing(seen)),
                 after => {
                     let keys = Watched::Prefix(Bytes::new());
-                    let (bucket, is_brief) = (it.bucket, cx.core.version >= ClusterVersion::V0_4);
-                    let watch = Box::new(Watch { bucket, keys, after, wait_ms: 0, is_brief });
+                    let bucket = it.bucket;
+                    let watch = Box::new(Watch { bucket, keys, after, wait_ms: 0, is_brief: true });
                     cx.send(shard, it.until, Call::Watch(watch), Purpose::ChangedKeys(id));
                     it.awaited += 1;
                 }

@@ -154,7 +154,7 @@ impl<'a> Executor<'a> {
     /// The longest string that an operation may make. A batch that every replica applies keeps the
     /// limit of older versions, since a replica cannot tell under which version it was logged.
     pub(crate) fn string_bytes_max(&self, bucket: Bucket) -> usize {
-        match self.computed && self.rows.has_large_strings() {
+        match self.computed {
             true => crate::keyspace::sharded::string_bytes_max(bucket),
             false => base::key::VALUE_BYTES_MAX,
         }

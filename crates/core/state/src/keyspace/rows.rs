@@ -54,11 +54,6 @@ pub trait Rows {
         Stamp(0)
     }
 
-    /// Whether the cluster version lets a computed batch make strings of more than 4 MiB.
-    fn has_large_strings(&self) -> bool {
-        false
-    }
-
     /// Which keyspace notifications to publish. Only the node that proposed the command publishes any.
     fn events(&self) -> Events {
         Events::default()

@@ -27,8 +27,6 @@ pub struct Limits {
     pub key_bytes_max: usize,
     /// Longest value in bytes, outside of system buckets. Default 16 MiB.
     pub value_bytes_max: usize,
-    /// Whether the cluster version allows strings of more than 4 MiB. Default: no.
-    pub has_large_strings: bool,
     /// Most bytes of keys and values in a batch. Default [`BATCH_BYTES_MAX`].
     pub batch_bytes_max: usize,
     /// Most cost of a batch: one per operation and one per key. Default [`COST_MAX`]; may be set lower.
@@ -40,7 +38,6 @@ impl Default for Limits {
         Limits {
             key_bytes_max: KEY_BYTES_MAX,
             value_bytes_max: STRING_BYTES_MAX,
-            has_large_strings: false,
             batch_bytes_max: BATCH_BYTES_MAX,
             cost_max: COST_MAX,
         }
@@ -76,7 +73,6 @@ pub fn check_op(bucket: Bucket, op: &Op, limits: &Limits) -> Result<(), Refusal>
         fits("key", op.longest_key(), limits.key_bytes_max)?;
     }
     let most = if is_system(bucket) { SYSTEM_VALUE_BYTES_MAX } else { limits.value_bytes_max };
-    let most = if limits.has_large_strings { most } else { most.min(VALUE_BYTES_MAX) };
     let value = |bytes: usize| fits("value", bytes, most);
     match op {
         Op::Set { value: new, .. } => value(new.len()),

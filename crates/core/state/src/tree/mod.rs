@@ -339,7 +339,7 @@ pub enum Command {
     },
     /// Takes a zxid for a request that is refused before anybody looks at the tree.
     Skip,
-    /// Takes at least this zxid. Only a closed cluster takes it, and so only a finalized one.
+    /// Takes at least this zxid. Only a closed cluster takes it.
     RaiseZxid(u64),
 }
 

@@ -12,8 +12,7 @@ pub struct Quota {
     pub requests_per_s: u64,
     /// Bytes a second, received and sent.
     pub bytes_per_s: u64,
-    /// How long one SQL statement may run. Release 0.3 disables a user who has this rule, so the
-    /// gateway refuses it until the upgrade is finalized.
+    /// How long one SQL statement may run.
     pub statement_ms: u64,
 }
 

@@ -273,10 +273,6 @@ impl Database {
     ///
     /// The bucket may be of any kind, also a leaderless one. Unless it is ordered, the only range is
     /// [`KeyRange::all`].
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Refused`] until an upgrade from 0.3 is finalized.
     pub fn sizes<'a>(
         &'a self,
         bucket: &'a Bucket,

@@ -12,7 +12,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use base::{Bytes, ClusterVersion};
+use base::Bytes;
 use futures_util::future::join_all;
 use kit::cli::units::duration;
 use kit::handle::db::{Error, Transaction};
@@ -275,9 +275,6 @@ async fn change(
             "expected `from` and `to`, each one of open, standby, promoting, opening and fenced";
         return Err((StatusCode::BAD_REQUEST, format!("{why}\n")).into_response());
     };
-    if keeper.context.cluster_version() < ClusterVersion::V0_4 {
-        return Err(conflict("the cluster's upgrade is not finalized yet".into()));
-    }
     keeper.context.audit(AuditEntry::of(&caller, "change", &[from.name(), to.name()]));
     let state = keeper.store(from, to).await.map_err(unavailable)?;
     if state != to {

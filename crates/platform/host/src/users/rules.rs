@@ -1,25 +1,18 @@
 //! Finds the `%S~` rules that could never allow anything, and what they were meant to be.
 
-use base::ClusterVersion;
 use kit::Service;
 use kit::cli::spelling::nearest;
 use state::keyspace::glob;
-use std::sync::Arc;
 
 /// What a node's Redis gateway asks about new rules.
 #[derive(Debug)]
 pub(crate) struct NodeRules {
     pub services: &'static [Service],
-    pub metrics: Arc<runtime::Metrics>,
 }
 
 impl gateway::resp::RuleCheck for NodeRules {
     fn check_service_pattern(&self, pattern: &[u8]) -> Result<(), String> {
         check(self.services, &String::from_utf8_lossy(pattern))
-    }
-
-    fn cluster_version(&self) -> ClusterVersion {
-        ClusterVersion::of_level(u32::try_from(self.metrics.cluster_version.get()).unwrap_or(0))
     }
 }
 

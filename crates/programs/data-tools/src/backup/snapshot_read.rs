@@ -231,7 +231,7 @@ impl SnapshotRead {
     /// Tells a node that the keys before a place are copied, or all if that is empty.
     fn give_up(&self, client: &mut Client, (shard, bucket): (Shard, u16), until: &[u8]) {
         if self.is_read_once {
-            // It only saves space, and the previous release does not know it.
+            // It only saves space.
             drop(client.call(&self.ask("DONE", shard, bucket, until)));
         }
     }

@@ -5,7 +5,6 @@ pub(crate) mod promotion;
 mod replica_status;
 pub mod transfer;
 
-use kit::ClusterVersion;
 use promotion::Promotion;
 use sql_engine::access;
 use sql_engine::listing::{Listing, row};
@@ -86,9 +85,7 @@ async fn execute(
                 replica::check_position(replica, &Vec::from_iter(catalog.objects.keys())).await?;
                 replica::forget_former_source(replica).await?;
                 let filter = &status.source.filter;
-                // A node of the previous release would not protect single databases.
-                let is_known = engine.context.cluster_version() >= ClusterVersion::V0_4;
-                if filter.spares_databases() && is_known {
+                if filter.spares_databases() {
                     protection::mark_followed(session, Some(filter)).await?;
                 } else {
                     set_read_only(session, true).await?;

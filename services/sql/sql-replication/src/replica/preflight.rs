@@ -13,7 +13,6 @@ use crate::replica::import::target::Target;
 use crate::replica::import::{accounts, large_rows, mariadb, stale};
 use crate::replica::store::progress::Import;
 use crate::{GtidSet, Identity};
-use kit::ClusterVersion;
 use sql_query::schema::TableName;
 use sql_types::Result;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,13 +90,7 @@ impl Copier<'_> {
             report.add("PRIVILEGE", needed, effect);
         }
         report.add_privileges(connection, filter).await?;
-        let version = self.replica.db.cluster_version();
-        if version < ClusterVersion::V0_4 {
-            let effect = "until the cluster's upgrade is finalized, following a source makes all \
-                          databases here read-only";
-            report.add("UPGRADE", "read_only", effect);
-        }
-        let bytes_max = sql_store::value_bytes_max(version);
+        let bytes_max = sql_store::VALUE_BYTES_MAX;
         for item in plan.tables() {
             let table = dotted(&item.object.name);
             target.report(format!("looking for large rows in {table}"));

@@ -10,7 +10,6 @@ use crate::message::{
     Claim, CounterChange, DeferredLocks, LockOutcome, LockRequest, OnConflict, Reply, Request,
 };
 use crate::{Error, KeyRange, Mode, Result, Snapshot, Wait, layout, locked};
-use base::ClusterVersion;
 use bytes::Bytes;
 use handle::Pending;
 use std::sync::atomic::AtomicBool;
@@ -191,11 +190,9 @@ impl Holder {
     /// Takes one id, and locks its key in the same request if it can. Returns the id, and the state
     /// that the manager has applied if the answer has shown that.
     pub async fn draw_key(&self, name: &[u8], prefix: &[u8]) -> Result<(u64, Option<Snapshot>)> {
-        let Client { db, options, .. } = &*self.client;
         let _alone = self.requests.lock().await;
         // A request for locks is what moves them to files.
-        let is_full = self.with_locks(|held| held.key_bytes > options.key_lock_bytes);
-        if is_full || db.cluster_version() < ClusterVersion::V0_4 {
+        if self.with_locks(|held| held.key_bytes > self.client.options.key_lock_bytes) {
             let before = self.change_counter(name, CounterChange::Add(1)).await?;
             return Ok((before.saturating_add(1), None));
         }

@@ -439,10 +439,7 @@ impl Transaction {
 
     /// Sets a key. Lock it first if the value depends on what it held. Otherwise the commit does.
     pub fn put(&self, key: Bytes, value: Bytes) -> Result<()> {
-        if value.len() > crate::MESSAGE_BYTES_MAX {
-            let bytes_max = crate::value_bytes_max(self.database().cluster_version());
-            crate::layout::fits("value", value.len(), bytes_max)?;
-        }
+        crate::layout::fits("value", value.len(), crate::VALUE_BYTES_MAX)?;
         self.open()?.buffer.write(key, Some(value))
     }
 

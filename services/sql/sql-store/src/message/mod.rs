@@ -218,8 +218,7 @@ pub enum Request {
         outline: Outline,
         range: KeyRange,
     },
-    /// Takes one id, and locks its [key](Target::numbered) if that needs no wait. It is sent only
-    /// once an upgrade from release 0.3.0 is finalized.
+    /// Takes one id, and locks its [key](Target::numbered) if that needs no wait.
     DrawKey {
         claim: Claim,
         name: Bytes,

@@ -14,7 +14,7 @@ use crate::resp::conn::Conn;
 use crate::resp::conn::settings::State;
 use crate::resp::reply::errors::CommandError;
 use crate::resp::table::{self, Context, Spec};
-use base::{Bytes, ClusterVersion};
+use base::Bytes;
 use state::keyspace::sharded::{is_ordered, is_system};
 use state::keyspace::spec::{ADMIN, Group, LOADING, MOVABLE, NO_SCRIPT, PUBSUB};
 use state::kv::Bucket;
@@ -202,8 +202,8 @@ fn seal(conn: &Conn, server: &Server, args: &[Bytes]) -> Result<Ready, CommandEr
     Ok(Ready::As([&args[..3], &rules[..]].concat()))
 }
 
-/// Refuses a rule that some nodes could not read, or a misspelled one about a service. Rules that are
-/// stored already stay valid: the user's own, those of a backup, and those that a service copies.
+/// Refuses a misspelled rule about a service. Rules that are stored already stay valid: the user's own,
+/// those of a backup, and those that a service copies.
 fn check_new(
     conn: &Conn,
     server: &Server,
@@ -218,9 +218,6 @@ fn check_new(
     for word in rules {
         // Malformed words are reported by the leader, which knows the user's other rules.
         let _ = added.take(word);
-        if added.quota.statement_ms > 0 && node.cluster_version() < ClusterVersion::V0_4 {
-            return Err(refuse(word, "this quota can be set once the upgrade is finalized"));
-        }
     }
     let is_of_service = conn.origin.incarnation.is_some() && !conn.origin.http;
     if is_of_service || rules.iter().any(|word| word.starts_with(b"incarnation:")) {

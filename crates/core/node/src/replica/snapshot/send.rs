@@ -18,7 +18,7 @@ use crate::replica::scan::{SLICE_BYTES, Scans};
 use crate::replica::{Replica, Replicas};
 use base::log::LogStart;
 use base::time::SECOND;
-use base::{Bytes, ClusterVersion, Index, Mono, NodeId, ReplicaId, ShardId};
+use base::{Bytes, Index, Mono, NodeId, ReplicaId, ShardId};
 use state::hash::StateHash;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -126,7 +126,7 @@ impl Sender {
             scan: scans.snapshot(core, &shard.data.descriptor, to),
             index,
             log_start: Some(log_start),
-            disk_bytes: (core.version >= ClusterVersion::V0_4).then(|| disk_bytes(core, shard)),
+            disk_bytes: Some(disk_bytes(core, shard)),
             hash: StateHash::new(),
             next: 0,
             unacknowledged: VecDeque::new(),

@@ -20,7 +20,7 @@ use crate::machine::{Attempts, Proposal};
 use crate::replica::context::Context;
 use crate::replica::kv::participant;
 use crate::replica::waiters::Unlogged;
-use base::{ClusterVersion, Failure, NotDone, Refusal, Stamp};
+use base::{Failure, NotDone, Refusal, Stamp};
 use state::kv::Outcome;
 use state::two_phase::Step;
 use state::{Change, Command};
@@ -29,9 +29,7 @@ use state::{Change, Command};
 const CHANGED_BYTES_MAX: usize = 32 << 20;
 
 /// The same of a transaction's step. Its prepare record is one row, which a snapshot's chunk must take.
-fn step_bytes_max(version: ClusterVersion) -> usize {
-    if version >= ClusterVersion::V0_4 { 20 << 20 } else { 8 << 20 }
-}
+const STEP_BYTES_MAX: usize = 20 << 20;
 
 /// How long a command that keeps lacking rows may hold up all behind it.
 const LACKS_MS_MAX: u64 = 8_000;
@@ -97,7 +95,7 @@ pub(super) fn compute(cx: &mut Context, on: &mut Drafting, mut next: Proposal) {
     }
     let command = Command::Rows(ran.logged);
     let bytes = command.bytes_about();
-    let allowed = if is_step { step_bytes_max(cx.core.version) } else { CHANGED_BYTES_MAX };
+    let allowed = if is_step { STEP_BYTES_MAX } else { CHANGED_BYTES_MAX };
     if bytes > allowed {
         let (what, seen, allowed) = ("request", bytes as u64, allowed as u64);
         let refusal = Refusal::TooLarge { what, seen, allowed };

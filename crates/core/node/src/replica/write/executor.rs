@@ -9,7 +9,7 @@ use crate::machine::kv::speculation::Speculation;
 use crate::replica::context::Context;
 use crate::replica::data::Data;
 use crate::replica::rows::{LeaderState, View};
-use base::{Bytes, ClusterVersion, Index, Stamp};
+use base::{Bytes, Index, Stamp};
 use state::keyspace::computed;
 use state::keyspace::events::Events;
 use state::kv::CollectionCache;
@@ -77,7 +77,6 @@ impl Executor {
             first_run: None,
             has_waited: false,
             events,
-            has_large_strings: false,
             subscribers,
         }
     }
@@ -97,10 +96,9 @@ impl Drafting<'_> {
         self.speculate(cx, entry)?;
         let lead = self.executor.lead(self.queue, cx.core.events, &cx.core.subscribers);
         let bounds = cx.data.bounds();
-        let has_large_strings = cx.core.version >= ClusterVersion::V0_4;
         run(
             (cx.data, &mut cx.core.engine, &cx.core.collections),
-            LeaderState { bounds, first_run, has_waited, has_large_strings, ..lead },
+            LeaderState { bounds, first_run, has_waited, ..lead },
             stamp,
             command,
         )

@@ -238,10 +238,7 @@ pub(crate) fn read_view(
     node: NodeId,
     request: WalkRequest,
 ) {
-    let is_new = matches!(request.walk, Walk::Snapshot { step: SnapshotStep::Done { .. }, .. });
-    if cx.cluster.map.nodes.contains_key(&node)
-        && (!is_new || cx.core.version >= base::ClusterVersion::V0_4)
-    {
+    if cx.cluster.map.nodes.contains_key(&node) {
         cx.send_to_node(node, until, Call::Walk(request), NodePurpose::SnapshotRead(origin));
     } else {
         cx.core.reply(origin, Ok(Reply::Walk(WalkReply::Count(0))));

@@ -14,8 +14,8 @@ use wire::peer::{Handshake, Hello, Kind, LinkKind, Peer, Step, frame, handshake}
 /// The version of the peer protocol that a release announces as its newest.
 fn protocol_of(release: ClusterVersion) -> u16 {
     match release {
-        ClusterVersion::V0_3 => 4,
         ClusterVersion::V0_4 => 5,
+        ClusterVersion::V0_5 => 6,
     }
 }
 
