@@ -13,7 +13,7 @@ pub(super) struct Row {
     pub key: Key,
     /// `None` is a tombstone.
     pub value: Option<Bytes>,
-    /// Newer rows have higher numbers. Only the previous release orders rows by them.
+    /// Newer rows have higher numbers. The order of the runs, not this number, decides between files.
     pub sequence: u64,
 }
 

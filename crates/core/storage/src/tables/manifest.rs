@@ -1,16 +1,16 @@
 //! Encodes and decodes the manifest, which lists the table files by run.
 //!
-//! The format is that of `lsm-tree`, so that release 0.3.0 opens our tables and we open those of every
-//! release. It is an archive of named sections. One of them lists the files, in little-endian numbers:
+//! The format is that of `lsm-tree`, which wrote the manifests up to release 0.3.0, so one reader opens
+//! those of every release. It is an archive of named sections. One of them lists the files, in
+//! little-endian numbers:
 //!
 //! ```text
 //! levels (u8), and for each:  runs (u8), and for each:  files (u32), and for each:
 //!     id (u64) | 0 | checksum (u128) | sequence number (u64)
 //! ```
 //!
-//! The library needs seven levels, with one run in each below the first. So the six oldest runs get a
-//! level each, and all others are in the first. We add a section with the files' summaries, which the
-//! library ignores.
+//! The format has seven levels, with one run in each below the first. So the six oldest runs get a
+//! level each, and all others are in the first. We add a section with the files' summaries.
 //!
 //! The library does not check that a level's number of runs fits into its byte. Release 0.3.0 let the
 //! first level grow beyond that on a full disk, so its true number is the stored one plus a multiple

@@ -12,7 +12,7 @@
 //!   `lsm-tree`, whose system calls [`record`] notes and whose images are real files.
 //! - [`format`]: making a data directory.
 //! - [`many_runs`]: tables with more runs than a manifest can count.
-//! - [`previous_release`]: release 0.3.0 opens our tables after any crash, and we open its.
+//! - [`library_tables`]: the tables that `lsm-tree` itself has written, up to release 0.3.0.
 //! - [`faults`]: no crash, but system calls that fail.
 //!
 //! How many images is said by `UNDERPIN_CRASH_IMAGES`; `cargo xtask crash` asks for the full number. A
@@ -32,12 +32,12 @@ mod checker;
 mod faults;
 mod format;
 mod history;
+mod library_tables;
 mod log;
 mod many_runs;
 mod memory;
 mod place;
 mod platter;
-mod previous_release;
 mod record;
 mod store;
 

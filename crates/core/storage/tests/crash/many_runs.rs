@@ -50,7 +50,6 @@ fn tables_whose_manifest_has_overflowed_open_whole() {
         ingest(&tables, &overlapping_run(runs)).unwrap();
         drop(tables);
 
-        library(&path).expect("the previous release reads the manifest");
         let tables = LsmTables::open(&path, lsm_options()).unwrap();
         settle(&tables).unwrap();
         assert_has_runs(&tables, runs + 1);
@@ -104,7 +103,6 @@ fn flushes_wait_for_a_merge_when_the_manifest_can_list_no_more_runs() {
     let fit = (0..300).take_while(|number| ingest(&tables, &overlapping_run(*number)).is_ok());
     assert_eq!(fit.count(), 261, "255 in the first level, and one in each of the others");
     assert_eq!(ingest(&tables, &overlapping_run(261)), Err(TablesError::Full));
-    library(&path).expect("the previous release reads the manifest");
     for number in 261..300 {
         settle(&tables).unwrap();
         ingest(&tables, &overlapping_run(number)).unwrap();
