@@ -31,7 +31,7 @@ pub struct Args {
     #[arg(long, value_enum)]
     case: Option<Case>,
     /// Also write an SVG chart of the fullest and the emptiest machine over time
-    #[arg(long, alias = "svg", value_name = "FILE.svg")]
+    #[arg(long, value_name = "FILE.svg")]
     picture: Option<PathBuf>,
     #[command(flatten)]
     connect: Connect,

@@ -84,7 +84,7 @@ pub struct Args {
     advertise: Option<String>,
     /// Redis clients connect here and on the next ports; busy ones are replaced by free ones, and 0
     /// asks for free ones
-    #[arg(long, alias = "port", value_name = "PORT", default_value_t = 6379)]
+    #[arg(long, value_name = "PORT", default_value_t = 6379)]
     #[arg(default_value_ifs = for_programs("0"))]
     resp_port: u16,
     /// ZooKeeper's clients connect here and on the next ports
