@@ -145,6 +145,8 @@ def keys(r):
     same(r.get("short"), None)
     same(r.object("encoding", "key:10"), b"int")
     same(r.object("idletime", "none"), None)
+    if OURS:
+        fails("idle time not tracked", lambda: r.object("idletime", "key:10"))
     same(r.object("refcount", "key:10") >= 1, True)
     fails("LFU", lambda: r.object("freq", "key:10"))
     same(r.wait(0, 10) >= 0, True)

@@ -20,7 +20,7 @@ BUCKETS = {
 # Their answers hold the time (versions and tokens are times), chance, or numbers about the connection or
 # the process, so they differ between any two runs.
 VARYING = """
-    acl|genpass client|id client|info expiretime hrandfield memory|stats object|idletime pexpiretime
+    acl|genpass client|id client|info expiretime hrandfield memory|stats pexpiretime
     pttl time ttl underpin.get underpin.token underpin.trace|next underpin.trace|on underpin.watch
     zrandmember
 """.split()

@@ -161,11 +161,11 @@ fn shared_integers(request: &Request, redis: &[u8], ours: &[u8]) -> bool {
     request.is("OBJECT REFCOUNT") && redis == b":2147483647\r\n" && ours == b":1\r\n"
 }
 
-/// We know when a key was last written, not when it was last read.
+/// We do not know when a key was last read.
 fn idle_time(request: &Request, redis: &[u8], ours: &[u8]) -> bool {
     request.is("OBJECT IDLETIME")
         && matches!(integer(redis), Some(0..))
-        && matches!(integer(ours), Some(0..))
+        && ours.starts_with(b"-ERR Reads are not recorded")
 }
 
 /// Redis counts keys that ended until it happens to remove them.

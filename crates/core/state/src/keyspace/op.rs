@@ -205,7 +205,8 @@ pub enum Op {
     },
     /// The key's version (0 if absent), for a later [`Condition`]. [Integer per key, in a List]
     Versions(Vec<Key>),
-    /// Milliseconds of shard time since the key was last written. [Integer or Nil]
+    /// Milliseconds of shard time since the key was last written. Only the nodes and logs of release
+    /// 0.4.0 and earlier have it. [Integer or Nil]
     IdleTime(Key),
     /// The encoding that Redis would name: "int", "embstr" or "raw". [Text or Nil]
     Encoding(Key),

@@ -47,6 +47,12 @@ pub const NO_FREQUENCY: CommandError = CommandError::of(
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when \
      switching between policies at runtime LRU and LFU data will take some time to adjust.",
 );
+/// What OBJECT IDLETIME says of every key. Any replica may serve a read, so no node knows when a key
+/// was last used. Redis also answers with an error when it does not track that time.
+pub const NO_IDLE_TIME: CommandError = CommandError::of(
+    "ERR Reads are not recorded, idle time not tracked. To remove idle keys, give them a TTL that \
+     GETEX or EXPIRE renews, or make the database a cache with UNDERPIN.BUCKET LIMIT.",
+);
 
 /// A command has too few or too many arguments.
 pub fn arity(name: &str) -> CommandError {

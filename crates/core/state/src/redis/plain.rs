@@ -4,7 +4,7 @@
 //! with two mistakes gets the same error from both. What the operations do, `kv` says.
 
 use super::args::{Unit, integer, is, natural};
-use super::errors::{FLUSHALL_IN_BUCKET, NO_FREQUENCY, SYNTAX, arity, refusal};
+use super::errors::{FLUSHALL_IN_BUCKET, NO_FREQUENCY, NO_IDLE_TIME, SYNTAX, arity, refusal};
 use super::shape::Shape;
 use super::{Call, CommandResult, Context, Plan};
 use crate::executor::CommandError;
@@ -289,7 +289,7 @@ pub(super) fn object_encoding(_: &Context, args: &[Bytes]) -> Plan {
 }
 
 pub(super) fn object_idletime(_: &Context, args: &[Bytes]) -> Plan {
-    Ok((Op::IdleTime(args[2].clone()), Shape::IdleTime))
+    Ok((Op::Exists(vec![args[2].clone()]), Shape::ErrorIfExists(NO_IDLE_TIME)))
 }
 
 pub(super) fn object_freq(_: &Context, args: &[Bytes]) -> Plan {

@@ -20,8 +20,6 @@ pub enum Shape {
     OneOrZero,
     /// Milliseconds as seconds, rounded to the nearest; negative numbers are signs and stay.
     Seconds,
-    /// Milliseconds since the last write, as whole seconds. Reads are not recorded.
-    IdleTime,
     /// A list as a map.
     Map,
     /// A count: zero as null, otherwise this error.
@@ -50,7 +48,6 @@ impl Shape {
             (Shape::Seconds, Answer::Integer(ms @ 0..)) => {
                 Answer::Integer(ms.saturating_add(500) / 1000)
             }
-            (Shape::IdleTime, Answer::Integer(ms)) => Answer::Integer(ms / 1000),
             (Shape::Map, Answer::List(list)) => Answer::Map(list),
             (Shape::ErrorIfExists(_) | Shape::OneIfExists, Answer::Integer(0)) => Answer::Nil,
             (Shape::ErrorIfExists(wrong), Answer::Integer(_)) => Answer::Error(wrong.into_bytes()),

@@ -80,7 +80,7 @@ pub static COMMANDS: &[Spec<Run>] = &[
     row(Generic, "expiretime", 2, READ | FAST, KEY, "7.0.0", Plain(plain::expiretime), "Returns the Unix time in seconds at which a key expires."),
     row(Generic, "object|encoding", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_encoding), "Returns the encoding that Redis would use for the value."),
     row(Generic, "object|freq", 3, READ, SECOND_KEY, "4.0.0", Plain(plain::object_freq), "Answers that frequencies are not counted."),
-    row(Generic, "object|idletime", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_idletime), "0 for a key that was just written; idle times are not tracked."),
+    row(Generic, "object|idletime", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_idletime), "An error if the key exists, since idle times are not tracked."),
     row(Generic, "object|refcount", 3, READ, SECOND_KEY, "2.2.3", Plain(plain::object_refcount), "1 if the key exists."),
     row(Generic, "persist", 2, WRITE | FAST, KEY, "2.2.0", Plain(plain::persist), "Removes a key's TTL."),
     row(Generic, "pexpire", -3, WRITE | FAST, KEY, "2.6.0", Plain(plain::pexpire), "Sets a key's TTL in milliseconds."),
