@@ -1,9 +1,17 @@
 """What a new cluster records and watches by itself."""
 
+import contextlib
 import json
 import time
 
-from cluster import ask, take_ports, until
+from cluster import ask, basic, take_ports, until
+
+
+def read(path):
+    """The file is missing for a moment while it is rotated."""
+    with contextlib.suppress(FileNotFoundError):
+        return path.read_text()
+    return ""
 
 
 def test_the_audit_log_of_a_new_cluster_has_schema_changes_and_rotates(make):
@@ -11,7 +19,7 @@ def test_the_audit_log_of_a_new_cluster_has_schema_changes_and_rotates(make):
     log, sql = cluster.folder / "data/audit.log", cluster.sql()
 
     def commands(path):
-        lines = path.read_text().split("\n")[:-1] if path.exists() else []
+        lines = read(path).split("\n")[:-1]
         return [(it["command"], *it["about"]) for it in map(json.loads, lines)]
 
     cluster.succeed("kv", "set", "key", "value")
@@ -26,6 +34,42 @@ def test_the_audit_log_of_a_new_cluster_has_schema_changes_and_rotates(make):
     assert ("create", "d.u") not in commands(renamed)
     until("the full file", lambda: cluster.sql() and log.with_name("audit.log.1").exists())
     assert ("create", "d.u") in commands(log.with_name("audit.log.1"))
+
+
+def test_no_amount_of_routine_lines_erases_an_administrative_change(make):
+    cluster = make().start("audit.rotate_bytes=4 KiB", "audit.key_writes=on", "audit.service_writes=on")
+    cluster.add_user("boss", "~*", "+@all")
+    cluster.add_user("app", "~app:*", "+get")
+    sql, s3 = cluster.sql(), cluster.s3("boss")
+    sql.execute("CREATE DATABASE d")
+    sql.execute("CREATE TABLE d.t (id INT)")
+    s3.create_bucket(Bucket="media")
+    s3.put_bucket_tagging(Bucket="media", Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
+
+    def redis(user, *words):
+        ask(cluster.ports["http"], "POST /v1/redis", basic(user, f"secret-of-{user}"), words)
+
+    def lines(pattern):
+        files = sorted((cluster.folder / "data").glob(pattern))
+        return [json.loads(line) for it in files for line in it.read_text().split("\n")[:-1]]
+
+    # Each of these alone fills two files.
+    for _ in range(70):
+        redis("app", "ACL", "SETUSER", "app", "+@all")
+        redis("boss", "SET", "key", "value")
+        redis("boss", "CONFIG", "GET", "save")
+        redis("boss", "UNDERPIN.BUCKET", "LIST")
+        sql.execute("SET sql_log_bin = 1")
+        sql.execute("INSERT INTO d.t VALUES (1)")
+        s3.get_bucket_tagging(Bucket="media")
+    redis("boss", "ACL", "DELUSER", "app")
+    until("the last line", lambda: "acl|deluser" in read(cluster.folder / "data/audit.log"))
+
+    kept = [(it["command"], *it["about"]) for it in lines("audit.log*") if it["allowed"]]
+    assert {("acl|setuser", "boss"), ("create", "d.t"), ("manage", "media/")} <= set(kept)
+    changes = {it["command"] for it in lines("audit.log.changes*")}
+    assert changes == {"acl|setuser", "acl|deluser", "create", "manage"}
+    assert len(list((cluster.folder / "data").glob("audit.log*"))) == 3
 
 
 def test_a_certificate_that_expires_soon_is_named(make):

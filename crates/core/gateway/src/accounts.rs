@@ -1,8 +1,7 @@
 //! Logins and permissions for services, by the same users and policy as the gateways'.
 
-use crate::audit::Entry;
 use crate::guard::{Guard, Policy};
-use base::{Bytes, ConnId, Wall};
+use base::{Bytes, ConnId};
 use state::users::{DEFAULT, User};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,23 +36,6 @@ pub enum Login {
     Refused,
     /// The users are still being read, or the password is being hashed. Ask again in a moment.
     Pending,
-}
-
-/// What the audit log records about a request to a service.
-#[derive(Clone, Copy, Debug)]
-pub struct Audited<'a> {
-    /// The user.
-    pub user: &'a [u8],
-    /// The client's address.
-    pub client: &'a str,
-    /// The service.
-    pub service: &'static str,
-    /// The action.
-    pub action: &'static str,
-    /// The resource.
-    pub resource: &'a str,
-    /// Whether the user's rules allow it.
-    pub allowed: bool,
 }
 
 impl Accounts {
@@ -148,24 +130,6 @@ impl Accounts {
         self.current();
         let owner = self.key_owners.get(id)?;
         Some((Arc::clone(owner), owner.access_keys.get(id)?.clone()))
-    }
-
-    /// Writes a line to the audit log, if there is one.
-    pub fn audit(&self, at: Wall, request: Audited) {
-        let Audited { user, client, service, action, resource, allowed } = request;
-        let about = vec![resource.as_bytes()];
-        Entry {
-            at,
-            user,
-            login: None,
-            client,
-            protocol: service,
-            command: action,
-            bucket: None,
-            about,
-            allowed,
-        }
-        .note(&self.policy);
     }
 
     fn current(&mut self) -> &Guard {

@@ -8,6 +8,7 @@
 //! It names keys and paths, never values or passwords. `allowed` is what the user's rules say, not what came
 //! of the request.
 
+use crate::audit_backlog::Kind;
 use crate::guard::Policy;
 use base::Wall;
 use base::time::MILLISECOND;
@@ -38,6 +39,8 @@ pub struct Entry<'a> {
     pub about: Vec<&'a [u8]>,
     /// Whether the user's rules allow it.
     pub allowed: bool,
+    /// What it is if it is allowed. A refusal is always routine, since any client can cause one.
+    pub kind: Kind,
 }
 
 impl Entry<'_> {
@@ -47,7 +50,7 @@ impl Entry<'_> {
         let Entry { protocol, command, allowed, .. } = self;
         let names: Vec<String> = self.about.iter().map(|name| quoted(name)).collect();
         let login = self.login.map(|it| format!(",\"login\":{}", quoted(it))).unwrap_or_default();
-        book.note(format!(
+        let line = format!(
             "{{\"time_ms\":{},\"user\":{}{login},\"client\":{},\"door\":\"{protocol}\",\
              \"command\":\"{command}\",\"bucket\":{},\"about\":[{}],\"allowed\":{allowed}}}\n",
             self.at.0 / MILLISECOND,
@@ -55,7 +58,8 @@ impl Entry<'_> {
             quoted(self.client.as_bytes()),
             self.bucket.map_or_else(|| "null".to_owned(), quoted),
             names.join(","),
-        ));
+        );
+        book.note(if self.allowed { self.kind } else { Kind::Routine }, line);
     }
 }
 
@@ -86,6 +90,30 @@ fn is_formatting(letter: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::audit_backlog::WAITING_MAX;
+
+    #[test]
+    fn waiting_refusals_leave_room_for_a_change() {
+        let book = std::sync::Arc::new(crate::book::Book::new([7; 32]));
+        let policy = Policy { book: Some(book.clone()), audit: true, ..Policy::default() };
+        let attempt = |allowed| Entry {
+            at: Wall(0),
+            user: b"ann",
+            login: None,
+            client: "",
+            protocol: "resp",
+            command: "acl|setuser",
+            bucket: None,
+            about: Vec::new(),
+            allowed,
+            kind: Kind::Change,
+        };
+        (0..=WAITING_MAX).for_each(|_| attempt(false).note(&policy));
+        attempt(true).note(&policy);
+        let waiting = book.next_notes().expect("lines");
+        assert_eq!((waiting.all().len(), book.lost_notes()), (WAITING_MAX + 1, 1));
+        assert_eq!(waiting.changes(), waiting.all()[WAITING_MAX..]);
+    }
 
     #[test]
     fn a_name_can_not_end_its_text() {

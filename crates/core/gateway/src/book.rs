@@ -11,6 +11,7 @@
 //!
 //! A password that was right is remembered as a digest under a key that this process alone has.
 
+use crate::audit_backlog::{Backlog, Kind};
 use crate::quota::{Exceeded, Meter, Seat};
 use crate::throttle::network;
 use base::{Bytes, ConnId};
@@ -23,9 +24,6 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 /// Passwords that are remembered as right, at most.
 const PROVEN_MAX: usize = 100_000;
-
-/// Lines of the audit log that may wait for its disk.
-const NOTES_MAX: usize = 100_000;
 
 /// Something that takes long on purpose.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +89,7 @@ struct State {
     proven: BTreeSet<[u8; 20]>,
     drawn: u64,
     /// Lines of the audit log that are not written yet.
-    notes: Vec<String>,
+    notes: Backlog,
     over: bool,
 }
 
@@ -235,10 +233,9 @@ impl Book {
     }
 
     /// One more line for the audit log. None is lost while its disk keeps up.
-    pub fn note(&self, line: String) {
+    pub fn note(&self, kind: Kind, line: String) {
         let mut state = self.state();
-        if state.notes.len() < NOTES_MAX {
-            state.notes.push(line);
+        if state.notes.push(kind, line) {
             self.changed.notify_all();
         } else {
             state.lost_notes += 1;
@@ -293,7 +290,7 @@ impl Book {
     }
 
     /// Waits for lines of the audit log; `None`: the node stops, and all are written.
-    pub fn next_notes(&self) -> Option<Vec<String>> {
+    pub fn next_notes(&self) -> Option<Backlog> {
         let mut state = self.state();
         while !state.over && state.notes.is_empty() {
             state = self.changed.wait(state).expect("nobody panics with the book");

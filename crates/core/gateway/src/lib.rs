@@ -24,11 +24,12 @@
 //! | ZooKeeper connections and four-letter words | `zookeeper/conn.rs`, `zookeeper/words.rs` |
 //! | the quotas of users | `quota.rs`, `resp/server/quota.rs` |
 //! | permission checks | `resp/server/access.rs`, `zookeeper/access.rs` |
-//! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs` |
+//! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs`, `audit_backlog.rs` |
 //! | the delay after failed logins | `throttle.rs` |
 
 pub mod accounts;
 pub mod audit;
+pub mod audit_backlog;
 pub mod book;
 pub mod guard;
 pub mod quota;

@@ -274,11 +274,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let server = runtime::start(options, gateways)
         .map_err(|error| Failed::new(Exit::No, error.to_string()))?;
     // The file may lie in the data directory, which is known to be formatted only now.
-    let audit = setup.audit.as_ref().map(|audit| {
-        let opened = users::audit::AuditFile::open(audit.clone());
-        opened.map_err(|error| Failed::file("write", &audit.path, &error))
-    });
-    let audit = audit.transpose()?;
+    let audit = setup.audit.as_ref().map(users::audit::AuditFiles::open).transpose()?;
     let server = Arc::new(server);
     let user_sync = sync::start(&book, &server.cluster(), audit, access.secrets.clone())
         .map_err(|error| Failed::new(Exit::No, format!("starting a thread: {error}")))?;

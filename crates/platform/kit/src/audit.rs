@@ -3,6 +3,15 @@
 use crate::{Caller, Connection, Credentials};
 use std::net::SocketAddr;
 
+/// How long a line of the audit log is worth keeping. Routine lines never displace a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuditKind {
+    /// Something that clients do all day, such as a login, a read or a write of data.
+    Routine,
+    /// An administrative change, such as one of users, settings or definitions.
+    Change,
+}
+
 /// A line of the audit log. It names resources, and never holds values or passwords.
 #[derive(Clone, Copy, Debug)]
 pub struct AuditEntry<'a> {
@@ -18,13 +27,15 @@ pub struct AuditEntry<'a> {
     pub resources: &'a [&'a str],
     /// Whether it was allowed.
     pub allowed: bool,
+    /// What it is if it was allowed. A refusal is always routine.
+    pub kind: AuditKind,
 }
 
 impl<'a> AuditEntry<'a> {
-    /// The entry for something that a caller was allowed to do.
+    /// The entry for an administrative change that a caller was allowed to make.
     pub fn of(caller: &'a Caller, action: &'static str, resources: &'a [&'a str]) -> Self {
-        let Caller { user, address, .. } = caller;
-        AuditEntry { user, login: None, address: *address, action, resources, allowed: true }
+        let (user, address, kind) = (&caller.user[..], caller.address, AuditKind::Change);
+        AuditEntry { user, login: None, address, action, resources, allowed: true, kind }
     }
 }
 

@@ -1,6 +1,6 @@
 //! What a running service can ask of its node.
 
-use crate::audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
+use crate::audit::{AuditEntry, AuditKind, Claim, LoginAttempt, LoginKind};
 use crate::caller::{Caller, Connection, Credentials, Denied};
 use crate::hooks::{Hooks, Objection, Probe, Probed};
 use crate::metrics::Registry;
@@ -71,15 +71,6 @@ pub trait Host: Send + Sync + 'static {
     fn login(&self, connection: &Connection, with: Credentials) -> Later<Result<Caller, Denied>>;
     /// Whether the user's rules match `SERVICE:ACTION:RESOURCE`.
     fn may(&self, caller: &Caller, permission: &str) -> bool;
-    /// Writes a line to the audit log, if there is one.
-    fn audit(
-        &self,
-        caller: &Caller,
-        service: &'static str,
-        action: &Action,
-        on: &str,
-        allowed: bool,
-    );
     /// Audits a login, and returns its verdict after the delay that failed logins have caused.
     fn settle_login(
         &self,
@@ -444,18 +435,23 @@ impl Context {
         action: &Action,
         resource: &str,
     ) -> Result<(), Denied> {
+        self.authorize_as(AuditKind::Change, caller, action, resource)
+    }
+
+    /// The same for an audited action that is not, or not always, an administrative change.
+    pub fn authorize_as(
+        &self,
+        kind: AuditKind,
+        caller: &Caller,
+        action: &Action,
+        resource: &str,
+    ) -> Result<(), Denied> {
         let permission = self.permission(action, resource);
         let allowed = self.host.may(caller, &permission);
         if action.audited || !allowed {
-            if self.behalf.is_some() {
-                let resources = [resource];
-                self.audit(AuditEntry {
-                    allowed,
-                    ..AuditEntry::of(caller, action.name, &resources)
-                });
-            } else {
-                self.host.audit(caller, self.authority, action, resource, allowed);
-            }
+            let resources = [resource];
+            let entry = AuditEntry::of(caller, action.name, &resources);
+            self.audit(AuditEntry { allowed, kind, ..entry });
         }
         let user = || String::from_utf8_lossy(&caller.user).into_owned();
         if allowed { Ok(()) } else { Err(Denied::Permission { user: user(), permission }) }
@@ -495,7 +491,8 @@ impl Context {
     /// Records an allowed write of data, if such writes are audited.
     pub fn audit_write(&self, caller: &Caller, action: &Action, resources: &[&str]) {
         if self.audits_writes() {
-            self.audit(AuditEntry::of(caller, action.name, resources));
+            let entry = AuditEntry::of(caller, action.name, resources);
+            self.audit(AuditEntry { kind: AuditKind::Routine, ..entry });
         }
     }
 

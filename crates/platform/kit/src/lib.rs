@@ -62,7 +62,7 @@ mod verifier;
 
 pub use ::handle::db::ClusterVersion;
 pub use ::handle::peers::{Address, CallError, Node, Peers};
-pub use audit::{AuditEntry, Claim, LoginAttempt, LoginKind};
+pub use audit::{AuditEntry, AuditKind, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
 pub use hooks::{Hooks, Objection, Probe, Probed};

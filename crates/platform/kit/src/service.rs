@@ -180,7 +180,8 @@ pub struct Action {
     pub name: &'static str,
     /// What it allows, and what its resources are.
     pub about: &'static str,
-    /// Whether the audit log records it when it is allowed. Refusals are always recorded.
+    /// Whether the audit log records it when it is allowed. Refusals are always recorded. It counts as
+    /// an administrative change, unless [`authorize_as`](Context::authorize_as) says otherwise.
     pub audited: bool,
 }
 

@@ -527,7 +527,10 @@ const BUILT_IN: &[Setting] = &[
         key: "rotate_bytes",
         kind: Kind::Bytes(4 << 10, 1 << 40),
         default: "",
-        about: &["At this size, the node renames the file to NAME.1, in place of the one before."],
+        about: &[
+            "At this size, the node renames the file to NAME.1, in place of the one before. It then",
+            "also keeps administrative changes in NAME.changes, which rotates in the same way.",
+        ],
     },
     Setting {
         full_name: "audit.key_writes",

@@ -19,7 +19,7 @@ use base::codec::Reader;
 use bytes::Bytes;
 use chunks::{BlobId, BlobInfo, Extent};
 use futures_util::future::join_all;
-use kit::{Action, Connection, Denied};
+use kit::{Action, AuditKind, Connection, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -312,7 +312,7 @@ async fn read_body(body: Body, limit: usize) -> Result<Bytes> {
 
 async fn authorize(front: &Front, head: &Parts, action: &Action) -> Result<(), Denied> {
     let caller = front.api.context.login_request(&head.headers, &head.extensions).await?;
-    front.api.context.authorize(&caller, action, "cluster")
+    front.api.context.authorize_as(AuditKind::Routine, &caller, action, "cluster")
 }
 
 fn parse_id(text: &str) -> Result<BlobId> {

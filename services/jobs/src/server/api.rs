@@ -9,7 +9,7 @@ use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use kit::{Action, Caller, Context, Denied};
+use kit::{Action, AuditKind, Caller, Context, Denied};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -97,7 +97,7 @@ fn require_worker(name: &str) -> Result<()> {
 }
 
 async fn submit(session: Session, Json(job): Json<Submission>) -> Result<Json<Job>> {
-    session.context.authorize(&session.caller, &SUBMIT, &resource(&job))?;
+    session.context.authorize_as(AuditKind::Routine, &session.caller, &SUBMIT, &resource(&job))?;
     let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric());
     require(job.name.len() <= 1024, "a name of at most 1,024 bytes")?;
     require((8..=32).contains(&job.token.len()) && plain(&job.token), "8 to 32 letters as token")?;

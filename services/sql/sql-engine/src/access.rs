@@ -19,7 +19,7 @@ pub use crate::text::{escape, unescape};
 
 use crate::text::push_escaped;
 use crate::users::{ANY_HOST, Directory, Users};
-use kit::{Action, AuditEntry, Caller, Context};
+use kit::{Action, AuditEntry, AuditKind, Caller, Context};
 use serde::{Deserialize, Serialize};
 use sql_query::schema::{Authors, TableName};
 use sql_types::{Error, Result};
@@ -603,14 +603,13 @@ impl Access {
 
     /// Fails unless the user has a privilege on the server.
     pub fn require_on_server(&self, action: &Action) -> Result<()> {
-        if self.authorize(action, SERVER) {
-            return Ok(());
-        }
-        let message = format!(
-            "Access denied; you need the permission sql:{}:{SERVER} for this operation",
-            action.name
-        );
-        Err(Error::new(1227, message))
+        self.authorize(action, SERVER).then_some(()).ok_or_else(|| server_denied(action))
+    }
+
+    /// The same for something that concerns only the user's own session.
+    pub(crate) fn require_for_session(&self, action: &Action) -> Result<()> {
+        let is_allowed = self.authorize_as(AuditKind::Routine, action, SERVER);
+        is_allowed.then_some(()).ok_or_else(|| server_denied(action))
     }
 
     /// The error for a missing privilege on a table.
@@ -655,17 +654,32 @@ impl Access {
     }
 
     fn authorize(&self, action: &Action, resource: &str) -> bool {
+        // Replicas, dumps and transaction managers use these each time that they connect.
+        let is_routine = [REPLICATE, RELOAD, RECOVER].contains(action);
+        let kind = if is_routine { AuditKind::Routine } else { AuditKind::Change };
+        self.authorize_as(kind, action, resource)
+    }
+
+    fn authorize_as(&self, kind: AuditKind, action: &Action, resource: &str) -> bool {
         let Some(caller) = &self.caller else { return true };
         if let Some(wider) = self.wider(action, resource) {
-            return self.authorize(&wider, resource);
+            return self.authorize_as(kind, &wider, resource);
         } else if !self.role_allows(caller, action, resource) {
-            return self.context.authorize(caller, action, resource).is_ok();
+            return self.context.authorize_as(kind, caller, action, resource).is_ok();
         }
         if action.audited {
-            self.audit(action.name, resource, true);
+            self.context.audit(AuditEntry { kind, ..AuditEntry::of(caller, action.name, &[resource]) });
         }
         true
     }
+}
+
+fn server_denied(action: &Action) -> Error {
+    let message = format!(
+        "Access denied; you need the permission sql:{}:{SERVER} for this operation",
+        action.name
+    );
+    Error::new(1227, message)
 }
 
 /// The action and the resource of a rule about SQL.

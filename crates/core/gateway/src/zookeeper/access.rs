@@ -9,6 +9,7 @@ use super::Shared;
 use super::request::Request;
 use super::sasl;
 use crate::audit::{Entry, NAMES_MAX};
+use crate::audit_backlog::Kind;
 use crate::guard::{Guard, is_locked, may_log_in};
 use api::tree::Facts;
 use base::{Bytes, ConnId};
@@ -243,6 +244,7 @@ impl Identity {
             bucket: None,
             about: Vec::new(),
             allowed,
+            kind: Kind::Routine,
         }
     }
 }

@@ -5,8 +5,8 @@ use super::nodes::{Listeners, Nodes};
 use super::standby::{self, Switches};
 use super::users::{NodeUsers, await_reading};
 use api::{Call, Consistency, Reply};
-use base::{Bytes, ConnId, Failure, NotDone, Wall};
-use gateway::accounts::{Accounts, Audited, Login, Proof};
+use base::{Bytes, ConnId, Failure, NotDone};
+use gateway::accounts::{Accounts, Login, Proof};
 use gateway::book::Book;
 use gateway::guard::Policy;
 use handle::db::Database;
@@ -14,7 +14,7 @@ use handle::peers::Transport;
 use handle::{Later, World};
 use kit::metrics::Registry;
 use kit::secrets::Secrets;
-use kit::{Action, Caller, Connection, Credentials, Denied, Hooks, Service};
+use kit::{Caller, Connection, Credentials, Denied, Hooks, Service};
 use resources::{Resources, Running};
 use state::users::DEFAULT;
 use std::net::SocketAddr;
@@ -284,17 +284,6 @@ impl kit::Host for NodeHost {
         Some(Caller { user, incarnation, address: connection.address })
     }
 
-    fn audit(
-        &self,
-        caller: &Caller,
-        service: &'static str,
-        action: &Action,
-        on: &str,
-        allowed: bool,
-    ) {
-        self.accounts.audit(caller, service, action.name, on, allowed);
-    }
-
     fn settle_login(
         &self,
         kit::LoginAttempt { kind, connection, claim }: kit::LoginAttempt,
@@ -372,19 +361,6 @@ pub(super) struct SharedAccounts(Arc<Mutex<Accounts>>);
 impl SharedAccounts {
     pub fn locked(&self) -> MutexGuard<'_, Accounts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub fn audit(
-        &self,
-        caller: &Caller,
-        service: &'static str,
-        action: &'static str,
-        resource: &str,
-        allowed: bool,
-    ) {
-        let (user, client) = (&caller.user[..], &caller.address.to_string());
-        let request = Audited { user, client, service, action, resource, allowed };
-        self.locked().audit(Wall(wall_clock().as_nanos() as u64), request);
     }
 }
 

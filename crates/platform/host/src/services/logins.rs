@@ -2,11 +2,12 @@
 
 use super::host::wall_clock;
 use base::{Bytes, Wall};
+use gateway::audit_backlog::Kind;
 use gateway::guard::Policy;
 use gateway::throttle::{Claimant, Event, Throttle};
 use handle::Later;
 use kit::metrics::Registry;
-use kit::{AuditEntry, Caller, Denied, LoginKind};
+use kit::{AuditEntry, AuditKind, Caller, Denied, LoginKind};
 use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -97,7 +98,8 @@ impl Shared {
             LoginKind::Request(protocol) | LoginKind::Session(protocol) => protocol,
         };
         let (user, address, resources) = (&attempt.user[..], attempt.address, &[protocol]);
-        let entry = AuditEntry { user, login: None, address, action: "auth", resources, allowed };
+        let (action, kind) = ("auth", AuditKind::Routine);
+        let entry = AuditEntry { user, login: None, address, action, resources, allowed, kind };
         record(&self.policy, "service", entry);
     }
 
@@ -150,6 +152,10 @@ pub(super) fn record(policy: &Policy, service: &'static str, entry: AuditEntry) 
         bucket: None,
         about: names.map(|name| name.as_bytes()).collect(),
         allowed: entry.allowed,
+        kind: match entry.kind {
+            AuditKind::Routine => Kind::Routine,
+            AuditKind::Change => Kind::Change,
+        },
     };
     entry.note(policy);
 }

@@ -37,7 +37,7 @@ impl Drop for UserSync {
 pub fn start(
     book: &Arc<Book>,
     cluster: &Cluster,
-    audit: Option<super::audit::AuditFile>,
+    audit: Option<super::audit::AuditFiles>,
     secrets: Secrets,
 ) -> io::Result<UserSync> {
     let user_sync = UserSync(Arc::clone(book));
@@ -50,9 +50,9 @@ pub fn start(
     spawn("users", Box::new(move || read(&to_read, &of, &reader)))?;
     let (to_hear, of) = (Arc::clone(book), cluster.clone());
     spawn("users-watch", Box::new(move || hear(&to_hear, &of, &watcher)))?;
-    if let Some(file) = audit {
+    if let Some(files) = audit {
         let to_write = Arc::clone(book);
-        spawn("audit", Box::new(move || file.write_all(&to_write)))?;
+        spawn("audit", Box::new(move || files.write_all(&to_write)))?;
     }
     let to_hash = Arc::clone(book);
     spawn("passwords", Box::new(move || hash(&to_hash, &secrets, &hasher)))?;

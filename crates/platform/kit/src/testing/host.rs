@@ -2,7 +2,7 @@
 
 use super::{TestUsers, TokioWorld};
 use crate::metrics::Registry;
-use crate::{Action, Caller, Connection, Credentials, Denied, Hooks, Host, Service, Users};
+use crate::{Caller, Connection, Credentials, Denied, Hooks, Host, Service, Users};
 use handle::db::Database;
 use handle::peers::Transport;
 use handle::{Later, World};
@@ -86,8 +86,6 @@ impl Host for TestHost {
     fn may(&self, caller: &Caller, permission: &str) -> bool {
         self.users.may(caller, permission)
     }
-
-    fn audit(&self, _: &Caller, _: &'static str, _: &Action, _: &str, _: bool) {}
 
     fn redis(&self, _: &Caller) -> Arc<dyn World> {
         Arc::new(TokioWorld::new())

@@ -5,7 +5,7 @@
 //! resource of a rule is `BUCKET/KEY`, `BUCKET/PREFIX` for a listing, and `BUCKET/` for the bucket
 //! itself, so that `%S~files:*:photos/*` covers all of one bucket.
 
-use super::access::{self, Credentials, DELETE, LIST, MANAGE, Permission, READ, WRITE};
+use super::access::{self, BYPASS, Credentials, DELETE, LIST, MANAGE, Permission, READ, WRITE};
 use super::{Api, reads};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
@@ -15,7 +15,7 @@ use crate::namespace::{Bucket, Namespace, Object, Versioning};
 use crate::rules::facts::{Details, Facts, Sent};
 use crate::rules::grantees;
 use crate::rules::policy::{Effect, Policy};
-use kit::{AuditEntry, Caller, Connection};
+use kit::{AuditEntry, AuditKind, Caller, Connection};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -192,10 +192,13 @@ impl Visit<'_> {
     pub fn check_with(&self, permission: Permission, key: &str, details: Details) -> Result<()> {
         check_key(key)?;
         let ((action, operation), resource) = (permission, format!("{}/{key}", self.name));
+        // Uploads need the permissions for ACLs and retentions, and tools poll a bucket's settings.
+        let is_change = matches!(action, MANAGE | BYPASS) && !operation.starts_with("s3:Get");
+        let kind = if is_change { AuditKind::Change } else { AuditKind::Routine };
         let audit = |allowed| {
             let user = self.caller.as_ref().map_or(&[][..], |caller| &caller.user[..]);
             let (address, action, resources) = (self.address, action.name, &[&*resource]);
-            let entry = AuditEntry { user, login: None, address, action, resources, allowed };
+            let entry = AuditEntry { user, login: None, address, action, resources, allowed, kind };
             self.api.context.audit(entry);
         };
         match (self.verdict(permission, key, details), &self.caller) {
@@ -207,7 +210,7 @@ impl Visit<'_> {
             (Verdict::Granted, _) if action.audited => audit(true),
             (Verdict::Granted, _) => {}
             (Verdict::Open, Some(caller)) => {
-                self.api.context.authorize(caller, &action, &resource)?;
+                self.api.context.authorize_as(kind, caller, &action, &resource)?;
             }
             (Verdict::Open, None) => {
                 audit(false);

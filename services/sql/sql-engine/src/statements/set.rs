@@ -74,7 +74,7 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                     value = merged_switches(session, *scope, definition, &value)?;
                 }
                 if definition.name == "binlog_format" && value != definition.default_value() {
-                    session.access().require_on_server(&access::VARIABLES)?;
+                    session.access().require_for_session(&access::VARIABLES)?;
                     if *scope == Scope::Global {
                         return Err(Error::unsupported(
                             "binlog_format = STATEMENT for all sessions",
@@ -187,7 +187,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
             "Cannot change the binary logging format inside a stored function or trigger".into(),
         ),
         _ if name == "sql_log_bin" || name == "underpin_restoring" => {
-            return session.access().require_on_server(&access::VARIABLES);
+            return session.access().require_for_session(&access::VARIABLES);
         }
         _ => return Ok(()),
     };

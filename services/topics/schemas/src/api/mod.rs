@@ -14,7 +14,7 @@ use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use kit::metrics::Counter;
-use kit::{Action, Caller, Context};
+use kit::{Action, AuditKind, Caller, Context};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -139,7 +139,9 @@ impl Call {
     fn subject(&self, action: &Action) -> Result<&str> {
         let name = self.path.get("subject").map_or("", String::as_str);
         check_subject(name)?;
-        self.node.context.authorize(&self.caller, action, name)?;
+        // A producer registers its schema each time that it starts.
+        let kind = if *action == WRITE { AuditKind::Routine } else { AuditKind::Change };
+        self.node.context.authorize_as(kind, &self.caller, action, name)?;
         Ok(name)
     }
 

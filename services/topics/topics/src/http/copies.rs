@@ -22,7 +22,7 @@ struct Removal {
 }
 
 fn admit(session: &Session) -> Result<(), Failure> {
-    session.authorize(&MANAGE, "*")?;
+    session.authorize_records(&MANAGE, "*")?;
     match session.context.gate().is_filling() {
         true => Ok(()),
         false => Err(Failure::Status(StatusCode::CONFLICT, "this cluster is no standby".into())),

@@ -34,7 +34,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use handle::db;
-use kit::{Action, Caller, Context, Denied};
+use kit::{Action, AuditKind, Caller, Context, Denied};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -118,6 +118,12 @@ impl Session {
         self.context.authorize(&self.caller, action, resource).map_err(Failure::Denied)
     }
 
+    /// The same for a request that only reads or writes records.
+    fn authorize_records(&self, action: &Action, resource: &str) -> Result<(), Failure> {
+        let kind = AuditKind::Routine;
+        self.context.authorize_as(kind, &self.caller, action, resource).map_err(Failure::Denied)
+    }
+
     fn may_see(&self, topic: &str) -> bool {
         crate::permissions::may_see(&self.context, &self.caller, topic)
     }
@@ -128,7 +134,7 @@ impl Session {
         topic: &str,
         index: u32,
     ) -> Result<Partition, Failure> {
-        self.authorize(action, topic)?;
+        self.authorize_records(action, topic)?;
         Ok(self.topics.partition(&self.topics.catalog().get(topic).await?, index)?)
     }
 }

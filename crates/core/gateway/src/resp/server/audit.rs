@@ -6,11 +6,13 @@ use super::acl_log::Refused;
 use super::sentinel_access::needs_no_rule;
 use super::shared::Server;
 use crate::audit::{Entry, NAMES_MAX};
+use crate::audit_backlog::Kind;
 use crate::resp::conn::Conn;
 use crate::resp::table::{self, Spec, WRITE};
 use base::{Bytes, Time};
 use state::keyspace::denials::Denial;
 use state::keyspace::spec::NO_AUTH;
+use state::redis::args::is;
 use state::users::{Category, database_name};
 
 /// Notes a request and the one inside of it, if they are to be noted.
@@ -31,13 +33,15 @@ pub fn command(conn: &Conn, server: &Server, now: Time, spec: &Spec, args: &[Byt
     }
     let allowed = conn.state.admitted && access::may(conn, server, spec, args).is_ok();
     let is_skipped = server.options.policy.audit_skips_key_writes;
+    let kind = if is_change(spec, args) { Kind::Change } else { Kind::Routine };
     if !allowed
+        || kind == Kind::Change
         || spec.has(WRITE) && !is_skipped
         || Category::of(spec.name).contains(&Category::Dangerous)
             && !needs_no_rule(conn, spec, args)
     {
         let about = about(spec, args);
-        Entry { about, ..entry(conn, now, spec.name, allowed) }.note(&server.options.policy);
+        Entry { about, kind, ..entry(conn, now, spec.name, allowed) }.note(&server.options.policy);
     }
     allowed
 }
@@ -58,6 +62,26 @@ pub fn denied_in_script(conn: &Conn, server: &mut Server, now: Time, denial: &De
 /// Records an attempt to log in as this user.
 pub fn login(conn: &Conn, server: &Server, now: Time, user: &[u8], right: bool) {
     Entry { user, ..entry(conn, now, "auth", right) }.note(&server.options.policy);
+}
+
+/// Whether a request is an administrative change. Monitoring, backups and the web page send other
+/// commands of `@admin` every few seconds, so that category does not tell.
+fn is_change(spec: &Spec, args: &[Bytes]) -> bool {
+    let is_one_of = |at: usize, words: &[&str]| {
+        args.get(at).is_some_and(|given| words.iter().any(|word| is(given, word)))
+    };
+    match spec.name {
+        "acl|deluser" | "acl|setuser" | "client|kill" | "client|pause" | "client|unpause"
+        | "config|set" | "flushall" | "flushdb" | "function|delete" | "function|flush"
+        | "function|load" | "function|restore" | "id.create" | "id.epoch" | "id.skip"
+        | "underpin.replace" | "underpin.transfer" => true,
+        "acl|log" => is_one_of(2, &["reset"]),
+        "underpin.bucket" if is_one_of(1, &["system"]) => !is_one_of(2, &["list", "select"]),
+        "underpin.bucket" => !is_one_of(1, &["held", "limits", "list"]),
+        "underpin.node" => !is_one_of(1, &["risks"]),
+        "underpin.recover" | "underpin.shard" => !is_one_of(1, &["list", "locate", "plan"]),
+        _ => false,
+    }
 }
 
 /// What a request is about: keys, or the name of a user, a bucket, a lock, a namespace or a path.
@@ -82,5 +106,6 @@ fn entry<'a>(conn: &'a Conn, now: Time, command: &'static str, allowed: bool) ->
         bucket: Some(conn.state.bucket()),
         about: Vec::new(),
         allowed,
+        kind: Kind::Routine,
     }
 }

@@ -8,7 +8,7 @@ use handle::{Later, World};
 use kit::metrics::Registry;
 use kit::resources::Resources;
 use kit::testing::TestUsers;
-use kit::{Action, Address, CallError, Caller, Connection, Credentials, Denied, Hooks, Host, Node};
+use kit::{Address, CallError, Caller, Connection, Credentials, Denied, Hooks, Host, Node};
 use kit::{Service, Users};
 use std::future::ready;
 use std::net::SocketAddr;
@@ -120,8 +120,6 @@ impl Host for BrokerHost {
     fn may(&self, _: &Caller, _: &str) -> bool {
         true
     }
-
-    fn audit(&self, _: &Caller, _: &'static str, _: &Action, _: &str, _: bool) {}
 
     fn redis(&self, _: &Caller) -> Arc<dyn World> {
         self.world.clone()
