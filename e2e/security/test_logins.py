@@ -1,9 +1,10 @@
-"""The sessions of the web page, and the login for metrics."""
+"""The sessions of the web page, and the logins for metrics, IDs and ZooKeeper."""
 
 import json
+import re
 import time
 
-from cluster import ask, basic, until
+from cluster import HOST, ask, basic, until
 
 
 def begin(cluster, user, password):
@@ -57,3 +58,21 @@ def test_the_metrics_of_a_new_cluster_need_a_login(make):
     logins = [{}, basic("app", "secret-of-app"), basic("prometheus", "secret-of-prometheus")]
     assert [ask(port, "GET /metrics", it)[0] for it in logins] == [401, 403, 200]
     assert ask(port, "GET /readyz")[0] == 200
+
+
+def test_a_password_alone_closes_the_tree_and_ids_of_a_cluster_without_users(make):
+    cluster = make()
+    cluster.password = "sesame"
+    config = cluster.config(0)
+    config.write_text(re.sub(r'(?m)^(file|metrics) = ".*"$', "", config.read_text()))
+    port = cluster.start("auth.password=sesame").ports["http"]
+    for request in ["GET /v1/ids/default", "GET /api/snowflake/get/any", "GET /metrics"]:
+        until(request, lambda it=request: ask(port, it, basic("default", "sesame"))[0] == 200)
+        assert [ask(port, request, it)[0] for it in [{}, basic("default", "wrong")]] == [401, 401]
+
+    def listing(*flags):
+        return cluster.run("tree", "ls", "/", f"--zookeeper={HOST}:{cluster.ports['zookeeper']}", *flags)
+
+    assert "zookeeper" in listing("--auth=digest:default:sesame").stdout
+    for flags in [[], ["--auth=digest:default:wrong"], ["--auth=digest:nobody:sesame"]]:
+        assert listing(*flags).returncode != 0, flags

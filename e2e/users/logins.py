@@ -1,6 +1,6 @@
 """Who comes in by which protocol, and what the audit log says of it.
 
-    python logins.py NODE optional|exposed|required|configured
+    python logins.py NODE optional|exposed|required|configured|opened
 
 The stages are lives of one node, in this order.
 """
@@ -125,7 +125,9 @@ def exposed(node: Node) -> None:
     stays_outside(node, {})
     assert node.ask("GET /v1/status", bearer("anything")).status == 401
     assert who(node, basic("root")) == "root"
-    assert node.ask("GET /metrics", {}).status == 200
+    for request in ("GET /metrics", IDS):
+        assert node.ask(request, {}).status == 401, request
+        until(request, lambda request=request: node.ask(request, basic("root")).status == 200)
 
 
 def required(node: Node) -> None:
@@ -144,10 +146,13 @@ def required(node: Node) -> None:
 
 
 def configured(node: Node) -> None:
-    """The configuration has a password, which the tree and ids do not ask for."""
+    """The configuration has a password, which every protocol asks for."""
     assert is_error(Resp(node.resp)("GET", "app"), "NOAUTH")
-    assert Tree(node.zookeeper).get("/before") == 0
-    until("ids", lambda: node.ask(IDS, {}).status == 200)
+    tree = Tree(node.zookeeper)
+    assert tree.get("/before") == NO_AUTH
+    assert tree.digest("default:sesame") == 0 and tree.get("/before") == 0
+    until("ids", lambda: node.ask(IDS, bearer("sesame")).status == 200)
+    assert node.ask(IDS, {}).status == node.ask("GET /metrics", {}).status == 401
     assert node.ask("POST /v1/tree", bearer("sesame"), {"get": "/before"}).json()["data"] == "data"
     stays_outside(node, {})
 
@@ -156,7 +161,7 @@ def configured(node: Node) -> None:
         return node.ask("POST /v1/redis", basic(name, secret), ["PING"]).status
 
     def delayed() -> int:
-        lines = node.ask("GET /metrics", {}).text.splitlines()
+        lines = node.ask("GET /metrics", basic("root")).text.splitlines()
         return next(int(it.split()[-1]) for it in lines if it.startswith("underpin_delayed_logins"))
 
     before, began = delayed(), time.monotonic()
@@ -170,5 +175,14 @@ def configured(node: Node) -> None:
         assert {guess.result() for guess in guesses} == {401}
 
 
-STAGES = {stage.__name__: stage for stage in (optional, exposed, required, configured)}
+def opened(node: Node) -> None:
+    """The same password, and the settings that open the tree, IDs and metrics to anyone."""
+    assert is_error(Resp(node.resp)("GET", "app"), "NOAUTH")
+    assert Tree(node.zookeeper).get("/before") == 0
+    until("ids", lambda: node.ask(IDS, {}).status == 200)
+    assert node.ask("GET /metrics", {}).status == 200
+    stays_outside(node, {})
+
+
+STAGES = {stage.__name__: stage for stage in (optional, exposed, required, configured, opened)}
 STAGES[sys.argv[2]](Node.of(sys.argv[1]))

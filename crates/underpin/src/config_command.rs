@@ -1,7 +1,7 @@
 //! `underpin config`: reads a configuration over, and says what holds and why.
 
 use crate::cli::Done;
-use crate::config::{Config, Loaded, Problem, Sources, conflicts};
+use crate::config::{Config, Loaded, Problem, Sources, changed_defaults, conflicts};
 use crate::report::{Failed, put, say};
 use std::path::{Path, PathBuf};
 
@@ -83,7 +83,8 @@ pub fn run(verb: &Verb) -> Done {
     match verb {
         Verb::Check(files) => {
             let configs = files.configs()?;
-            files.config.iter().zip(&configs).try_for_each(|(file, config)| check(file, config))
+            let mut nodes = files.config.iter().zip(&configs);
+            nodes.try_for_each(|(file, config)| check(file, &load(file, &files.set)?, config))
         }
         Verb::Show { files, origin } => {
             for (at, file) in files.config.iter().enumerate() {
@@ -99,12 +100,13 @@ pub fn run(verb: &Verb) -> Done {
     }
 }
 
-fn check(file: &Path, config: &Config) -> Done {
+fn check(file: &Path, loaded: &Loaded, config: &Config) -> Done {
     let problems = file_problems(config);
     if !problems.is_empty() {
         return Err(wrong(problems));
     }
-    for warning in config.warnings().into_iter().chain(login_warning(config)) {
+    let warnings = config.warnings().into_iter().chain(login_warning(config));
+    for warning in warnings.chain(changed_defaults(loaded, config)) {
         say(&format!("warning: {warning}"));
     }
     put(&format!("{} is fine", file.display()))

@@ -6,21 +6,15 @@ use underpin_e2e::files::succeed;
 use underpin_e2e::sql::SqlServers;
 use underpin_e2e::{debian, wait};
 
-const ENFORCE: &str = "account_hosts = \"enforce\"";
-
-/// A node with the setting that `underpin init` writes.
-fn enforcing() -> SqlServers {
-    SqlServers::start_with(1, &format!("[sql]\n{ENFORCE}\n"))
-}
-
 #[test]
 fn roles_hosts_and_options_hold_on_all_ports() {
-    succeed(&mut enforcing().pytest("test_accounts.py"));
+    succeed(&mut SqlServers::start(1).pytest("test_accounts.py"));
 }
 
 #[test]
-fn hosts_are_enforced_only_where_the_setting_says_so() {
-    let mut nodes = enforcing();
+fn hosts_are_enforced_unless_the_setting_says_otherwise() {
+    let (enforce, ignore) = ("# the default", "account_hosts = \"ignore\"");
+    let mut nodes = SqlServers::start_with(1, &format!("[sql]\n{enforce}\n"));
     let config = nodes.servers.home(0).join("underpin.toml");
     let restart = |nodes: &mut SqlServers, from: &str, to: &str| {
         let text = std::fs::read_to_string(&config).unwrap();
@@ -37,7 +31,6 @@ fn hosts_are_enforced_only_where_the_setting_says_so() {
         client.args(["-u", user, "-e", statement]).output().unwrap().status.success()
     };
     let logs_in = |nodes: &SqlServers, user: &str| runs(nodes, user, "DO 1");
-    let (enforce, ignore) = (ENFORCE, "account_hosts = \"ignore\"");
     nodes.query(0, "CREATE USER early@'10.%'");
     restart(&mut nodes, enforce, ignore);
     let warnings =
@@ -55,14 +48,14 @@ fn hosts_are_enforced_only_where_the_setting_says_so() {
 #[ignore = "deep tier"]
 fn deep_phpmyadmin_the_exporter_and_pt_show_grants_work() {
     let packages = unpacked();
-    succeed(enforcing().pytest("test_tools.py").env("UNDERPIN_DEBIAN", packages));
+    succeed(SqlServers::start(1).pytest("test_tools.py").env("UNDERPIN_DEBIAN", packages));
 }
 
 #[test]
 #[ignore = "deep tier"]
 fn deep_roundcube_powerdns_and_bacula_install_and_work() {
     let packages = unpacked();
-    succeed(enforcing().pytest("test_applications.py").env("UNDERPIN_DEBIAN", packages));
+    succeed(SqlServers::start(1).pytest("test_applications.py").env("UNDERPIN_DEBIAN", packages));
 }
 
 /// The folder with the packages of `applications/packages.txt`.

@@ -83,6 +83,8 @@ fn only_a_right_login_is_accepted_and_the_audit_log_tells_of_it() {
     let loopback = format!("listen.zookeeper={}", servers.zookeeper(0));
     let servers = restarted(servers, &[&loopback, "auth.login=optional", "auth.password=sesame"]);
     run("logins.py", &[node(&servers, 0), "configured".into()]);
+    let open = ["listen.zookeeper_open_to=anyone", "auth.ids=open", "auth.metrics=open"];
+    run("logins.py", &[node(&restarted(servers, &open), 0), "opened".into()]);
 }
 
 #[test]

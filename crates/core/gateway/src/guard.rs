@@ -60,6 +60,8 @@ pub(crate) struct Guard {
     policy: Policy,
     /// That of `default` in the configuration.
     password: Option<Bytes>,
+    /// Whether a client that names no user is let in without it.
+    waives_password: bool,
     /// Of the book; 0: they are not known yet.
     generation: u64,
     /// Whether somebody has made or changed a user.
@@ -70,7 +72,18 @@ pub(crate) struct Guard {
 
 impl Guard {
     pub(crate) fn new(policy: Policy, password: Option<Bytes>) -> Guard {
-        Guard { policy, password, generation: 0, ruled: false, users: only_default() }
+        let users = only_default();
+        Guard { policy, password, waives_password: false, generation: 0, ruled: false, users }
+    }
+
+    /// The same, with the choice whether clients that name no user need the configured password.
+    pub(crate) fn waiving_password(self, waives_password: bool) -> Guard {
+        Guard { waives_password, ..self }
+    }
+
+    /// Whether the configuration keeps out a client that has not logged in.
+    pub(crate) fn demands_login(&self) -> bool {
+        self.policy.required || self.password.is_some() && !self.waives_password
     }
 
     /// Takes over what has changed about the users; whether anything has.

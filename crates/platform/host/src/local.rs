@@ -87,8 +87,10 @@ pub struct Security {
     pub proxies: ByListener,
     /// The keys that seal stored secrets. Default: none.
     pub keys: Keys,
-    /// Whether `/metrics` needs a login. Default: no.
+    /// Whether `/metrics` needs a login. Default: yes.
     pub metrics_need_login: bool,
+    /// Whether IDs over HTTP are served without a login where other data is not. Default: no.
+    pub ids_for_anyone: bool,
     /// How long a login to the web page lasts. Default: 12 hours, which covers a working day.
     pub session_lifetime: Duration,
     /// What the status compares between the nodes. Default: nothing.
@@ -97,11 +99,12 @@ pub struct Security {
 
 impl Default for Security {
     fn default() -> Security {
-        let (proxies, keys, metrics_need_login, compared) = Default::default();
+        let (proxies, keys, ids_for_anyone, compared) = Default::default();
         Security {
             proxies,
             keys,
-            metrics_need_login,
+            metrics_need_login: true,
+            ids_for_anyone,
             compared,
             session_lifetime: Duration::from_secs(43_200),
         }
@@ -164,7 +167,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
-    let Security { proxies, keys, metrics_need_login, session_lifetime, compared } = setup.security;
+    let Security { proxies, keys, metrics_need_login, ids_for_anyone, session_lifetime, compared } = setup.security;
     let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
     let limits = runtime::Limits {
         proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],
@@ -207,7 +210,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         password: password.clone(),
         has_users: true,
         login_queues: policy.throttle.clone().map(|it| Arc::new(LoginQueues(it)) as _),
-        ids_open: if policy.audit || policy.required { Arc::default() } else { book.blank() },
+        ids_for_anyone,
+        is_unruled: if policy.audit || policy.required { Arc::default() } else { book.blank() },
         exposed: https.iter().chain(plain.get("http")).any(|at| !at.ip().is_loopback())
             || proxies.plain("http").exist()
             || proxies.tls("http").exist(),

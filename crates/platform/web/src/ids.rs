@@ -11,11 +11,11 @@
 //! 53 bits in many languages. Every request gets ids of its own, so GET does as well as POST, and nobody
 //! may keep an answer. One that failed may be sent again: at worst numbers are left out.
 //!
-//! A namespace is for those who may run `ID.NEXT` on it. Without a login that is `default`, of whom the password
-//! in the configuration is not asked here: Leaf's clients have none.
+//! A namespace is for those who may run `ID.NEXT` on it, and they log in as for any other data.
+//! Leaf's clients cannot, so `[auth] ids = "open"` lets a request without a login be one of `default`.
 
 use crate::exchange::Exchange;
-use crate::password::{self, Login};
+use crate::password::{self, Barred, Login};
 use crate::redis::{Unanswered, words};
 use crate::{Client, Site};
 use api::snowflake::ulid;
@@ -141,8 +141,13 @@ async fn new(
     namespace: &str,
     count: u64,
 ) -> Result<Vec<u64>, Refused> {
-    if !site.ids_open.load(Ordering::Acquire) {
-        let login = password::admit(site, headers).unwrap_or(Login::Guest);
+    let needs_no_login = site.ids_for_anyone || site.guarded && site.password.is_none();
+    if !(needs_no_login && site.is_unruled.load(Ordering::Acquire)) {
+        let login = match password::admit(site, headers).map_err(Barred::explain) {
+            Ok(login) => login,
+            Err(_) if site.ids_for_anyone => Login::Guest,
+            Err((code, why)) => return Err(Refused(code, why)),
+        };
         let allowed =
             Exchange::new(site, client, &login).rehearse(site, words(["ID.NEXT", namespace]));
         allowed.await.map_err(|Unanswered(code, why)| Refused(code, why))?;

@@ -100,8 +100,11 @@ pub struct Options {
     pub has_users: bool,
     /// Where logins with the cluster's password wait. Default: nowhere.
     pub login_queues: Option<Arc<dyn LoginQueues>>,
-    /// While this is true ids are for everybody, and no gateway is asked about them. Default: false.
-    pub ids_open: Arc<AtomicBool>,
+    /// While this is true, no gateway has a rule or an audit log to apply to a request. Default: false.
+    pub is_unruled: Arc<AtomicBool>,
+    /// Whether a request for IDs without a login counts as one of `default`, whatever `password` and
+    /// `exposed` say. Default: no.
+    pub ids_for_anyone: bool,
     /// Whether other machines can reach one of the ports that serve HTTP. Default: no.
     pub exposed: bool,
     /// Whether `/metrics` needs a login. Default: no.
@@ -144,7 +147,8 @@ pub(crate) struct Site {
     password: Option<Bytes>,
     has_users: bool,
     login_queues: Option<Arc<dyn LoginQueues>>,
-    ids_open: Arc<AtomicBool>,
+    is_unruled: Arc<AtomicBool>,
+    ids_for_anyone: bool,
     metrics_need_login: bool,
     sessions: Option<Arc<dyn Sessions>>,
     permissions: Option<Arc<dyn Permissions>>,
@@ -198,7 +202,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
         password: options.password,
         has_users: options.has_users,
         login_queues: options.login_queues,
-        ids_open: options.ids_open,
+        is_unruled: options.is_unruled,
+        ids_for_anyone: options.ids_for_anyone,
         metrics_need_login: options.metrics_need_login,
         sessions: services.sessions,
         permissions: options.permissions,

@@ -163,12 +163,11 @@ pub(crate) enum Barred {
     Foreign(String),
 }
 
-impl IntoResponse for Barred {
-    fn into_response(self) -> Response {
-        let (code, text) = match self {
-            Barred::Unknown => {
-                return (StatusCode::UNAUTHORIZED, CHALLENGE, format!("{HOW}\n")).into_response();
-            }
+impl Barred {
+    /// The status and the text of the answer.
+    pub(crate) fn explain(self) -> (StatusCode, String) {
+        match self {
+            Barred::Unknown => (StatusCode::UNAUTHORIZED, HOW.to_owned()),
             Barred::Open => (
                 StatusCode::FORBIDDEN,
                 "this port can be reached from other machines, so it shows data only after a \
@@ -182,8 +181,15 @@ impl IntoResponse for Barred {
             Barred::Foreign(origin) => {
                 (StatusCode::FORBIDDEN, format!("a page from `{origin}` may not call this server"))
             }
-        };
-        (code, text + "\n").into_response()
+        }
+    }
+}
+
+impl IntoResponse for Barred {
+    fn into_response(self) -> Response {
+        let how = (self == Barred::Unknown).then_some(CHALLENGE);
+        let (code, text) = self.explain();
+        (code, how, text + "\n").into_response()
     }
 }
 
@@ -192,7 +198,7 @@ pub(crate) fn admit(site: &Site, headers: &HeaderMap) -> Result<Login, Barred> {
     let login =
         check(site.password.as_ref(), site.has_users, headers).map_err(|Denied| Barred::Unknown)?;
     if login == Login::Nobody && !site.guarded {
-        let no_users = !site.has_users || site.ids_open.load(Ordering::Acquire);
+        let no_users = !site.has_users || site.is_unruled.load(Ordering::Acquire);
         return Err(if no_users { Barred::Open } else { Barred::Unknown });
     }
     Ok(login)

@@ -300,6 +300,7 @@ impl Loaded {
             proxies: self.proxies(&mut problems),
             keys: self.keys(&mut problems),
             metrics_need_login: self.text("auth.metrics") == "login",
+            ids_for_anyone: self.text("auth.ids") == "open",
             session_lifetime: Duration::from_secs(self.number("auth.session_s")),
             compared: super::scope::compared(self, password.as_deref(), &zookeeper_users),
         };
@@ -352,6 +353,7 @@ impl Loaded {
             login_required: self.login_required(),
             security,
             zookeeper_users,
+            zookeeper_open_to_anyone: self.is_tree_open_to_anyone(),
             zookeeper_linearizable: self.text("zookeeper.reads") == "linearizable",
             zookeeper_words: self.shows(&["listen.zookeeper"]),
             zookeeper_names: self.shows(&["listen.zookeeper", "listen.http"]),
@@ -385,12 +387,17 @@ impl Loaded {
         Discovery { sentinel_masters, cluster_mode, shows_replicas_to_all, lists_all_clients }
     }
 
+    /// Whether no source gives a setting that has a default.
+    pub(super) fn is_default(&self, name: &str) -> bool {
+        matches!(self.values.get(name), Some((_, Origin::Default)))
+    }
+
     fn login_required(&self) -> bool {
         self.text("auth.login") == "required"
     }
 
     /// Whether other machines reach a listener that is set, directly or through a proxy.
-    fn is_reached(&self, name: &str) -> bool {
+    pub(super) fn is_reached(&self, name: &str) -> bool {
         let mut proxied = ["proxies.proxy_protocol", "proxies.forwarded_headers"].into_iter();
         matches!(self.values.get(name), Some((Value::Address(at), _))
             if !at.is_loopback() || proxied.any(|list| self.list(list).iter().any(|it| it == name)))
@@ -443,9 +450,8 @@ impl Loaded {
         })
     }
 
-    /// Whether other machines may reach the tree.
-    fn tree_may_be_reached(&self) -> bool {
-        self.login_required() || self.text("listen.zookeeper_open_to") == "anyone"
+    fn is_tree_open_to_anyone(&self) -> bool {
+        self.text("listen.zookeeper_open_to") == "anyone"
     }
 
     /// The listeners with TLS. Outside loopback they need the same protection as the plain ones.
@@ -466,8 +472,8 @@ impl Loaded {
             has_login,
             has_login,
             (
-                client_ca.is_some() || self.tree_may_be_reached(),
-                "set `tls.client_ca`, `auth.login` or `listen.zookeeper_open_to`",
+                has_login.0 || self.is_tree_open_to_anyone(),
+                "set `auth.password`, `auth.login`, `tls.client_ca` or `listen.zookeeper_open_to`",
             ),
             (self.text("listen.http_open_to") == "anyone", "set `listen.http_open_to`"),
         ];
@@ -560,8 +566,8 @@ impl Loaded {
     }
 
     /// Everyone who reaches the port for clients may read and write everything, so without a password
-    /// only this machine reaches it. HTTP shows less and has no password: somebody must have said
-    /// that everyone may see it.
+    /// only this machine reaches it. HTTP answers health checks without a login: somebody must have
+    /// said that everyone may see them.
     fn check_exposure(&self, password: bool, problems: &mut Vec<Problem>) {
         let mut check = |name: &'static str, is_safe: bool, danger: &str, remedy: &str| {
             if is_safe || !self.is_reached(name) {
@@ -582,16 +588,16 @@ impl Loaded {
         }
         check(
             "listen.zookeeper",
-            self.tree_may_be_reached(),
-            "ZooKeeper's clients send no password",
-            "set `listen.zookeeper_open_to` to \"anyone\" if access lists are enough protection, \
-             or `auth.login` to \"required\"",
+            password || self.is_tree_open_to_anyone(),
+            "no password is set",
+            "set `auth.password` or `auth.login`, or set `listen.zookeeper_open_to` to \"anyone\" \
+             if access lists are enough protection",
         );
         check(
             "listen.http",
             self.text("listen.http_open_to") == "anyone",
-            "HTTP asks for no password",
-            "set `listen.http_open_to` to \"anyone\" if metrics and health may be public",
+            "its health checks ask for no password",
+            "set `listen.http_open_to` to \"anyone\" if they may be public",
         );
     }
 

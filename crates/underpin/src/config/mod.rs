@@ -16,6 +16,7 @@
 //! is reported at once. A path in a file is relative to the file. A section may appear several
 //! times, but a key only once.
 
+mod changed_defaults;
 mod layers;
 mod parts;
 mod problem;
@@ -27,6 +28,7 @@ mod template;
 mod together;
 mod value;
 
+pub use changed_defaults::changed_defaults;
 pub use layers::{Loaded, Sources, not_toml};
 pub use problem::Problem;
 pub use template::template;
@@ -94,6 +96,8 @@ pub struct Config {
     pub security: host::local::Security,
     /// Passwords of ZooKeeper's clients that say who they are by SASL.
     pub zookeeper_users: BTreeMap<String, String>,
+    /// Whether ZooKeeper's clients do without `password`.
+    pub zookeeper_open_to_anyone: bool,
     /// Whether reads of the tree see everything that was acknowledged before.
     pub zookeeper_linearizable: bool,
     /// Whether all four letter words are answered.

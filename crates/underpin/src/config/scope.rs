@@ -28,9 +28,11 @@ const OF_MACHINE: [&str; 16] = [
 
 /// The settings that protect the cluster. Each is compared between the nodes that have one of the
 /// settings beside it, or between all nodes if none is named.
-const PROTECTIVE: [(&str, &[&str]); 16] = [
+const PROTECTIVE: [(&str, &[&str]); 18] = [
     ("auth.login", &[]),
     ("auth.metrics", &[]),
+    ("auth.ids", &[]),
+    ("listen.zookeeper_open_to", &["auth.password", "auth.password_file"]),
     ("auth.session_s", &[]),
     ("secrets.key_file", &[]),
     ("peer_tls.mode", &[]),

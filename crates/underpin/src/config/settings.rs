@@ -164,8 +164,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Address,
         default: "127.0.0.1:2181",
         about: &[
-            "The address for ZooKeeper clients. Outside loopback it needs `zookeeper_open_to` or",
-            "[auth] login.",
+            "The address for ZooKeeper clients. Outside loopback it needs [auth] password or login,",
+            "or `zookeeper_open_to`.",
         ],
     },
     Setting {
@@ -175,8 +175,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["loopback", "anyone"]),
         default: "loopback",
         about: &[
-            "With `anyone`, `zookeeper` may be outside loopback without a login. Anyone who",
-            "reaches the port can then do whatever the ACLs of the znodes allow.",
+            "With `anyone`, ZooKeeper clients do not need [auth] password, also outside loopback.",
+            "Anyone who reaches the port can then do whatever the ACLs of the znodes allow.",
         ],
     },
     Setting {
@@ -206,7 +206,7 @@ const BUILT_IN: &[Setting] = &[
         default: "loopback",
         about: &[
             "With `anyone`, `http` may be outside loopback. Anyone who reaches the port can then",
-            "read health checks, and metrics unless [auth] metrics says otherwise. Data needs a login.",
+            "read health checks. Data and metrics need a login.",
         ],
     },
     Setting {
@@ -244,7 +244,7 @@ const BUILT_IN: &[Setting] = &[
         key: "password",
         kind: Kind::Secret,
         default: "",
-        about: &["The password of the user `default`, like requirepass in Redis."],
+        about: &["The password of the user `default` on all protocols, like requirepass in Redis."],
     },
     Setting {
         full_name: "auth.password_file",
@@ -261,9 +261,9 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Choice(&["optional", "required"]),
         default: "optional",
         about: &[
-            "With `required`, every client needs a password or a certificate, also for the",
-            "coordination tree and for IDs. The Redis and ZooKeeper ports may then be outside",
-            "loopback. Create users or set a password first.",
+            "With `required`, every client needs a password or a certificate, even as a user who has",
+            "no password. The Redis and ZooKeeper ports may then be outside loopback. Create users",
+            "or set a password first.",
         ],
     },
     Setting {
@@ -271,10 +271,21 @@ const BUILT_IN: &[Setting] = &[
         section: "auth",
         key: "metrics",
         kind: Kind::Choice(&["open", "login"]),
-        default: "open",
+        default: "login",
         about: &[
-            "With `login`, /metrics needs a user with the rule %S~monitor:metrics:*. Metrics name",
-            "topics, groups, buckets and users.",
+            "With `login`, /metrics needs a user with the rule %S~monitor:metrics:*. With `open`,",
+            "anyone who reaches the port reads them, and they name tables, topics, buckets and users.",
+        ],
+    },
+    Setting {
+        full_name: "auth.ids",
+        section: "auth",
+        key: "ids",
+        kind: Kind::Choice(&["open", "login"]),
+        default: "login",
+        about: &[
+            "With `open`, anyone who reaches the HTTP port can take IDs, and so use them up, without",
+            "`password`. It is for Leaf's clients, and has no effect if `login` is `required`.",
         ],
     },
     Setting {
@@ -461,8 +472,8 @@ const BUILT_IN: &[Setting] = &[
         kind: Kind::Address,
         default: "",
         about: &[
-            "The address for ZooKeeper clients with TLS. Outside loopback it needs `client_ca`,",
-            "[auth] login or [listen] zookeeper_open_to.",
+            "The address for ZooKeeper clients with TLS. Outside loopback it needs a password,",
+            "[auth] login, `client_ca` or [listen] zookeeper_open_to.",
         ],
     },
     Setting {

@@ -241,7 +241,7 @@ fn off_loopback_without_a_password_is_refused_and_with_one_warned_about() {
 fn http_off_loopback_needs_a_word_that_everyone_may_see_it() {
     let open = format!("{MINIMAL}[listen]\nhttp = \"0.0.0.0:7480\"\n");
     let complaint = Folder::new("http", &open).complaint();
-    assert!(complaint.contains("HTTP asks for no password"), "{complaint}");
+    assert!(complaint.contains("health checks ask for no password"), "{complaint}");
     assert!(complaint.contains("http_open_to"), "{complaint}");
     let said = Folder::new("http-said", &format!("{open}http_open_to = \"anyone\"\n"));
     assert_eq!(said.load().ok().unwrap().warnings().len(), 1);

@@ -176,7 +176,10 @@ impl Cluster {
             peer_tls: None, // All in one process.
             password: self.listen.password.clone(),
             login_required: self.listen.is_exposed(),
-            security: local::Security::default(),
+            security: local::Security {
+                metrics_need_login: self.listen.password.is_some(),
+                ..local::Security::default()
+            },
             audit: None,
             certificates: Vec::new(),
             traces: None,

@@ -31,6 +31,7 @@ pub fn file(id: usize, nodes: &[Node], args: &Args, cluster: &str) -> String {
     set(&mut settings, "cluster.id", cluster);
     set(&mut settings, "cluster.secret_file", SECRET);
     set(&mut settings, "secrets.key_file", KEY);
+    // These are the defaults. Written out, they tell `config check` that no older one is expected.
     set(&mut settings, "auth.metrics", "login");
     set(&mut settings, "sql.account_hosts", "enforce");
     bind(&mut settings, node, args);
@@ -79,9 +80,7 @@ fn advertise(settings: &mut Settings, node: &Node, args: &Args) {
 
 fn require_logins(settings: &mut Settings, node: &Node, args: &Args) {
     set(settings, "auth.password_file", PASSWORD);
-    if args.tls || !args.services.is_empty() {
-        set(settings, "auth.login", "required");
-    }
+    set(settings, "auth.login", "required");
     if node.is_remote() && (args.tls || args.opens("http")) {
         set(settings, "listen.http_open_to", "anyone");
     }

@@ -158,6 +158,7 @@ fn zookeeper(config: &Config) -> zookeeper::Options {
         tick_ms: u32::try_from(config.number("zookeeper.tick_ms")).unwrap_or(u32::MAX),
         super_digest: config.zookeeper_super.clone(),
         passwords: config.zookeeper_users.clone(),
+        is_open_to_anyone: config.zookeeper_open_to_anyone,
         linearizable: config.zookeeper_linearizable,
         names: config.zookeeper_names,
         quotas_bind: config.zookeeper_quotas,

@@ -10,7 +10,6 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
-use underpin_e2e::sql::SqlServers;
 use underpin_e2e::wait;
 
 const TWO: &str = "CREATE DATABASE two;\nCREATE TABLE two.t (n INT PRIMARY KEY, b LONGBLOB)";
@@ -107,7 +106,7 @@ fn only_the_followed_databases_are_read_only() {
 #[ignore = "deep tier"]
 fn deep_two_applications_move_from_one_mysql_with_their_accounts() {
     let mysql = MySql::start(1);
-    let underpin = Underpin::of(SqlServers::start_with(1, "[sql]\naccount_hosts = \"enforce\"\n"));
+    let underpin = Underpin::start(1);
     let (mut source, mut admin, here) =
         (Client::connect(mysql.address), underpin.client(0), underpin.addresses[0]);
     source.run(&format!(

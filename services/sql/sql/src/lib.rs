@@ -73,11 +73,11 @@ pub const SERVICE: Service = Service {
         Setting {
             key: ACCOUNT_HOSTS,
             kind: SettingKind::Choice(&["ignore", "enforce"]),
-            default: "ignore",
-            dev: None,
+            default: "enforce",
+            dev: Some("ignore"),
             about: &[
-                "With enforce, an account such as 'app'@'10.%' can use SQL only from its host. An account",
-                "that was created under enforce keeps its host on every node. underpin init sets enforce.",
+                "With enforce, an account such as 'app'@'10.%' can use SQL only from its host. With ignore,",
+                "it can log in from anywhere, unless it was created under enforce.",
             ],
         },
     ],

@@ -1,9 +1,9 @@
 //! Which of the cluster's users a client of the tree is, and whether it may do what it asks for.
 //!
 //! A client becomes a user by `digest` with that user's name and password, by SASL under its name, or by a
-//! certificate. Until then it is `default`, if that user needs no password; the one in the configuration is
-//! not asked of ZooKeeper's clients. A digest with a name that no user has is an id for access lists and no
-//! more. Those lists hold besides the user's rules.
+//! certificate. Until then it is `default`, if that user needs no password. The one in the configuration
+//! counts, unless the port is open to anyone. A digest with a name that no user has is an id for access
+//! lists and no more. Those lists hold besides the user's rules.
 
 use super::Shared;
 use super::request::Request;
@@ -158,10 +158,8 @@ impl Identity {
     pub(super) fn user<'a>(&self, guard: &'a Guard) -> Option<&'a Arc<User>> {
         match &self.name {
             Some(name) => guard.living(name, self.incarnation),
-            None if !self.barred && guard.is_open(DEFAULT, AnonymousAccess::Welcome) => {
-                guard.user(DEFAULT)
-            }
-            None => None,
+            None if self.barred || guard.demands_login() => None,
+            None => guard.user(DEFAULT).filter(|_| guard.is_open(DEFAULT, AnonymousAccess::Welcome)),
         }
     }
 
@@ -206,7 +204,7 @@ impl Identity {
     pub(super) fn may(&self, shared: &Shared, command: &'static str, asked: &Request) -> bool {
         let policy = &shared.options.policy;
         let is_held = self.only_reads && matches!(asked, Request::One(_) | Request::Multi(_));
-        if !(shared.guard.is_ruled() || policy.required || policy.audit || self.barred || is_held) {
+        if !(counts_logins(&shared.guard) || policy.audit || self.barred || is_held) {
             return true;
         }
         let mut needs = Vec::new();
@@ -249,11 +247,15 @@ impl Identity {
     }
 }
 
+/// Whether it makes a difference which user a client is.
+fn counts_logins(guard: &Guard) -> bool {
+    guard.is_ruled() || guard.demands_login()
+}
+
 /// Name and password in a digest's proof, if the name is a user's.
 fn login(shared: &Shared, proof: &Bytes) -> Option<(Bytes, Bytes)> {
     let colon = proof.iter().position(|byte| *byte == b':')?;
-    let counts = shared.guard.is_ruled() || shared.options.policy.required;
-    shared.guard.user(&proof[..colon]).filter(|_| counts)?;
+    shared.guard.user(&proof[..colon]).filter(|_| counts_logins(&shared.guard))?;
     Some((proof.slice(..colon), proof.slice(colon + 1..)))
 }
 

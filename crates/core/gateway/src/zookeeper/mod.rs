@@ -50,6 +50,8 @@ pub struct Options {
     pub policy: Policy,
     /// The password that the configuration gives the user `default`. Default: none.
     pub password: Option<Bytes>,
+    /// Whether clients are `default` without that password. Default: no.
+    pub is_open_to_anyone: bool,
     /// Who proves to be this may do everything: `super:` and the hash of `super:password`, as
     /// [`digest`] makes it. Default: nobody.
     pub super_digest: Option<String>,
@@ -87,6 +89,7 @@ impl Default for Options {
             tick_ms: 2000,
             policy: Policy::default(),
             password: None,
+            is_open_to_anyone: false,
             super_digest: None,
             passwords: BTreeMap::new(),
             linearizable: false,
@@ -127,7 +130,8 @@ impl ZooKeeper {
     pub fn new(options: Options) -> ZooKeeper {
         let random = Random::new(options.seed);
         let sampler = Sampler::new(options.traced_one_in, !options.seed);
-        let guard = Guard::new(options.policy.clone(), options.password.clone());
+        let guard = Guard::new(options.policy.clone(), options.password.clone())
+            .waiving_password(options.is_open_to_anyone);
         let shared =
             Shared { guard, wall: Wall(0), random, sampler, options, traffic: Traffic::default() };
         ZooKeeper { conns: BTreeMap::new(), touched: Vec::new(), shared }
