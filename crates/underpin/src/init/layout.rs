@@ -97,10 +97,10 @@ fn hosts(args: &Args) -> Result<Vec<String>, Failed> {
     Ok(hosts.into_iter().flat_map(|host| vec![host; per_host]).collect())
 }
 
-/// The four listeners that every node has, and then those of `--services` and `--tls`.
+/// The four listeners that every node has, and then those of `--services` and of TLS.
 fn wanted(args: &Args, per_host: u16) -> Result<Vec<Wanted>, Failed> {
     let mut further = Vec::new();
-    if args.tls {
+    if args.uses_tls() {
         // It follows the plain ports of all nodes on the host.
         further.push(("resp", args.resp_port.saturating_add(per_host)));
         further.push(("http", TLS_HTTP_PORT));
@@ -110,7 +110,7 @@ fn wanted(args: &Args, per_host: u16) -> Result<Vec<Wanted>, Failed> {
     further.extend(chosen.map(|listener| (listener.name, listener.default_port)));
     for (name, port) in &args.ports {
         let Some(listener) = further.iter_mut().find(|(known, _)| *known == name.as_str()) else {
-            let what = format!("--port names `{name}`, which --services and --tls do not open");
+            let what = format!("--port names `{name}`, which --services and TLS do not open");
             return Err(wrong(what).help(
                 "add it to --services; the plain ports of Redis, ZooKeeper and HTTP have flags of \
                  their own",
@@ -129,7 +129,7 @@ fn wanted(args: &Args, per_host: u16) -> Result<Vec<Wanted>, Failed> {
         flag: format!("--{name}-port"),
         first,
     });
-    let section = if args.tls { "tls" } else { "listen" };
+    let section = if args.uses_tls() { "tls" } else { "listen" };
     let further = further.into_iter().map(|(name, first)| Wanted {
         setting: format!("{section}.{name}"),
         flag: format!("--port {name}"),

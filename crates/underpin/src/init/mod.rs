@@ -6,6 +6,7 @@ mod settings;
 
 use crate::certificates::{DAYS, issue};
 use crate::cli::Done;
+use crate::config::Address;
 use crate::report::{Exit, Failed, put, say, shell_word};
 use clap::builder::PossibleValuesParser;
 use layout::Node;
@@ -19,8 +20,8 @@ use std::path::{Path, PathBuf};
 /// they all run on this machine. With --hosts, copy each node's file and the secret files to its
 /// machine. Nodes on the same host get consecutive ports. Existing files are never overwritten.
 ///
-/// --services opens further protocols, and --tls encrypts all traffic with new certificates. A
-/// complete cluster for production is `underpin init --hosts db1,db2,db3 --services all --tls`.
+/// Nodes on other machines get certificates, and encrypt all traffic. --services opens further
+/// protocols. A complete cluster for production is `underpin init --hosts db1,db2,db3 --services all`.
 ///
 /// To use all cores of large machines, give each of them several nodes with --nodes-per-host, and
 /// run those in one `underpin server`.
@@ -41,13 +42,17 @@ pub struct Args {
     #[arg(value_parser = PossibleValuesParser::new(layout::service_names()))]
     services: Vec<String>,
     /// Create certificates, and require TLS and a login from nodes and clients. This opens HTTPS
-    /// too. The plain ports of Redis, ZooKeeper and HTTP stay on loopback
+    /// too. The plain ports of Redis, ZooKeeper and HTTP stay on loopback [default: on if --hosts
+    /// names other machines]
     #[arg(long)]
     tls: bool,
+    /// Set up no TLS for --hosts. Anyone on the network can then read and change passwords and data
+    #[arg(long, conflicts_with_all = ["tls", "certificate_names"])]
+    unencrypted: bool,
     /// Further names or IP addresses for every certificate, such as that of a load balancer
-    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = host, requires = "tls")]
+    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = host)]
     certificate_names: Vec<String>,
-    /// Another port for a listener that --services or --tls opens, such as kafka=9093 or http=443
+    /// Another port for a listener that --services or TLS opens, such as kafka=9093 or http=443
     /// (may be repeated)
     #[arg(long = "port", value_name = "NAME=PORT", value_parser = named_port)]
     ports: Vec<(String, u16)>,
@@ -89,13 +94,22 @@ impl Args {
         self.services.iter().any(|it| it == name || it == "all")
     }
 
+    fn uses_tls(&self) -> bool {
+        let is_remote = |host: &String| !Address { host: host.clone(), port: 0 }.is_loopback();
+        self.tls || !self.unencrypted && self.hosts.iter().any(is_remote)
+    }
+
     fn needs_password(&self, node: &Node) -> bool {
-        self.tls || node.is_remote()
+        self.uses_tls() || node.is_remote()
     }
 }
 
 /// Carries it out.
 pub fn run(args: &Args) -> Done {
+    if !args.certificate_names.is_empty() && !args.uses_tls() {
+        let what = "--certificate-names needs TLS, which nodes on loopback do not get by default";
+        return Err(Failed::new(Exit::Usage, what).help("add --tls, or name machines with --hosts"));
+    }
     let cluster = kit::hex(&random::<16>()?);
     let nodes = layout::nodes(args)?;
     let files: Vec<String> = match nodes.len() {
@@ -104,7 +118,7 @@ pub fn run(args: &Args) -> Done {
     };
     let secrets =
         if args.needs_password(&nodes[0]) { &[SECRET, KEY, PASSWORD][..] } else { &[SECRET, KEY] };
-    let hosts = if args.tls { distinct_hosts(&nodes) } else { Vec::new() };
+    let hosts = if args.uses_tls() { distinct_hosts(&nodes) } else { Vec::new() };
     let certificates = hosts.iter().flat_map(|host| certificate_files(host));
     let names = files.iter().cloned().chain(secrets.iter().map(ToString::to_string));
     if let Some(name) = names.chain(certificates).find(|name| args.dir.join(name).exists()) {
@@ -200,7 +214,7 @@ fn next_steps(args: &Args, files: &[String], nodes: &[Node]) -> Done {
         put(&format!("  underpin format --config {}", words.join(" ")))?;
         put(&format!("  underpin server --config {}", words.join(" ")))?;
     }
-    if args.tls {
+    if args.uses_tls() {
         let endpoint = nodes[0].address("tls.resp");
         let (ca, password) = (word(&format!("{CERTIFICATES}/ca.pem")), word(PASSWORD));
         let endpoint = shell_word(&format!("rediss://{endpoint}"));

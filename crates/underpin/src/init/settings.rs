@@ -41,7 +41,7 @@ pub fn file(id: usize, nodes: &[Node], args: &Args, cluster: &str) -> String {
     if args.needs_password(node) {
         require_logins(&mut settings, node, args);
     }
-    if args.tls {
+    if args.uses_tls() {
         use_certificate(&mut settings, node);
     }
     template(&settings.iter().map(|(name, value)| (name.as_str(), value.clone())).collect())
@@ -55,9 +55,9 @@ fn bind(settings: &mut Settings, node: &Node, args: &Args) {
     let everywhere = if node.host.contains(':') { "[::]" } else { "0.0.0.0" };
     for (name, port) in &node.ports {
         let is_open = match name.as_str() {
-            "listen.resp" => !args.tls,
-            "listen.zookeeper" => !args.tls && args.opens("zookeeper"),
-            "listen.http" => !args.tls && args.opens("http"),
+            "listen.resp" => !args.uses_tls(),
+            "listen.zookeeper" => !args.uses_tls() && args.opens("zookeeper"),
+            "listen.http" => !args.uses_tls() && args.opens("http"),
             _ => true,
         };
         let address = match (node.is_remote(), is_open) {
@@ -70,7 +70,7 @@ fn bind(settings: &mut Settings, node: &Node, args: &Args) {
 }
 
 fn advertise(settings: &mut Settings, node: &Node, args: &Args) {
-    let section = if args.tls { "tls" } else { "listen" };
+    let section = if args.uses_tls() { "tls" } else { "listen" };
     set(settings, "listen.resp_advertised", node.address(&format!("{section}.resp")));
     for listener in listeners().iter().filter(|listener| args.opens(listener.name)) {
         let name = format!("{section}.{}", listener.name);
@@ -81,7 +81,7 @@ fn advertise(settings: &mut Settings, node: &Node, args: &Args) {
 fn require_logins(settings: &mut Settings, node: &Node, args: &Args) {
     set(settings, "auth.password_file", PASSWORD);
     set(settings, "auth.login", "required");
-    if node.is_remote() && (args.tls || args.opens("http")) {
+    if node.is_remote() && (args.uses_tls() || args.opens("http")) {
         set(settings, "listen.http_open_to", "anyone");
     }
 }
