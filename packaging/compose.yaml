@@ -1,8 +1,11 @@
 # Three nodes, each in a container of its own and without TLS. Create the secrets once, and start them:
 #
-#   printf 'CLUSTER_ID=%s\nCLUSTER_SECRET=%s\nSECRETS_KEY=%s\nUNDERPIN_PASSWORD=%s\n' \
+#   test -e .env || printf 'CLUSTER_ID=%s\nCLUSTER_SECRET=%s\nSECRETS_KEY=%s\nUNDERPIN_PASSWORD=%s\n' \
 #     $(openssl rand -hex 16) $(openssl rand -hex 32) $(openssl rand -hex 32) $(openssl rand -hex 16) > .env
 #   docker compose up --wait
+#
+# SECRETS_KEY seals the secrets of access keys, so never replace it. If the nodes already have a key
+# from a file of your own, it must be that key.
 #
 # Other containers of this project connect to underpin-1, underpin-2 and underpin-3, and log in as
 # "default". See docs/guide/containers.md.
@@ -23,7 +26,7 @@ x-node: &node
 # Each setting of the configuration file is also a variable UNDERPIN_SECTION__KEY.
 x-settings: &settings
   CLUSTER_SECRET: ${CLUSTER_SECRET:?create .env as compose.yaml describes}
-  SECRETS_KEY: ${SECRETS_KEY:?add it to .env as compose.yaml describes}
+  SECRETS_KEY: ${SECRETS_KEY:?add to .env the key that the nodes have, or a new one only if they have none}
   UNDERPIN_CLUSTER__ID: ${CLUSTER_ID:?create .env as compose.yaml describes}
   UNDERPIN_AUTH__PASSWORD: ${UNDERPIN_PASSWORD:?create .env as compose.yaml describes}
   UNDERPIN_AUTH__LOGIN: required

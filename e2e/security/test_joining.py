@@ -72,7 +72,7 @@ def test_a_node_that_has_never_reached_its_cluster_is_not_ready(make):
     until("its readiness", lambda: ask(port, "GET /readyz")[0] == 200)
 
 
-def test_the_status_names_a_node_that_lacks_a_key(make):
+def test_the_status_names_a_replaced_key_whose_secrets_return_with_it(make):
     cluster = make().start()
     cluster.add_user("app", "~*", "+@all")
     [key] = cluster.secrets()["sealed"]
@@ -81,3 +81,10 @@ def test_the_status_names_a_node_that_lacks_a_key(make):
     cluster.restart(0, "secrets.key_file=other.key")
     cluster.succeed("user", "list")
     assert f"Problem  the key {key} is missing on n1" in cluster.succeed("status")
+
+    cluster.add_user("later", "~*", "+@all")
+    both = f"{'ab' * 32}\n{(cluster.folder / 'underpin.key').read_text()}"
+    (cluster.folder / "other.key").write_text(both)
+    cluster.restart(0, "secrets.key_file=other.key")
+    assert all(cluster.s3(user).list_buckets() for user in ["app", "later"])
+    assert "key" not in problems(cluster)

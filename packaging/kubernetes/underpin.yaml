@@ -6,6 +6,9 @@
 #     --from-literal=password=$(openssl rand -hex 16)
 #   kubectl apply -f underpin.yaml
 #
+# The key seals the secrets of access keys, so never replace it. If the nodes already have a key from
+# a file of your own, the Secret must hold that key.
+#
 # Clients connect to underpin-clients, and log in as "default" or as a user that you have created.
 # All three pods must run once for the cluster to form.
 #

@@ -12,6 +12,7 @@ imagePullSecrets: []
 nodes: 3
 
 # A Secret with the keys id, secret, key and password. By default it has the name of the release.
+# Never replace its key, which seals the stored secrets.
 secretName: ""
 
 # The protocols to serve besides Redis and HTTP. RocketMQ's clients use grpc.
