@@ -71,7 +71,9 @@ def test_a_password_alone_closes_the_tree_and_ids_of_a_cluster_without_users(mak
         assert [ask(port, request, it)[0] for it in [{}, basic("default", "wrong")]] == [401, 401]
 
     def listing(*flags):
-        return cluster.run("tree", "ls", "/", f"--zookeeper={HOST}:{cluster.ports['zookeeper']}", *flags)
+        return cluster.run(
+            "tree", "ls", "/", f"--zookeeper={HOST}:{cluster.ports['zookeeper']}", *flags
+        )
 
     assert "zookeeper" in listing("--auth=digest:default:sesame").stdout
     for flags in [[], ["--auth=digest:default:wrong"], ["--auth=digest:nobody:sesame"]]:

@@ -37,7 +37,9 @@ def test_the_audit_log_of_a_new_cluster_has_schema_changes_and_rotates(make):
 
 
 def test_no_amount_of_routine_lines_erases_an_administrative_change(make):
-    cluster = make().start("audit.rotate_bytes=4 KiB", "audit.key_writes=on", "audit.service_writes=on")
+    cluster = make().start(
+        "audit.rotate_bytes=4 KiB", "audit.key_writes=on", "audit.service_writes=on"
+    )
     cluster.add_user("boss", "~*", "+@all")
     cluster.add_user("app", "~app:*", "+get")
     sql, s3 = cluster.sql(), cluster.s3("boss")

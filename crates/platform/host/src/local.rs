@@ -167,7 +167,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let keepalive = Duration::from_secs(limits.keepalive_s);
     let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
-    let Security { proxies, keys, metrics_need_login, ids_for_anyone, session_lifetime, compared } = setup.security;
+    let Security { proxies, keys, metrics_need_login, ids_for_anyone, session_lifetime, compared } =
+        setup.security;
     let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
     let limits = runtime::Limits {
         proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],

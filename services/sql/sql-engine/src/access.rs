@@ -668,7 +668,8 @@ impl Access {
             return self.context.authorize_as(kind, caller, action, resource).is_ok();
         }
         if action.audited {
-            self.context.audit(AuditEntry { kind, ..AuditEntry::of(caller, action.name, &[resource]) });
+            self.context
+                .audit(AuditEntry { kind, ..AuditEntry::of(caller, action.name, &[resource]) });
         }
         true
     }

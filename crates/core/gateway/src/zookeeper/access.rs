@@ -159,7 +159,9 @@ impl Identity {
         match &self.name {
             Some(name) => guard.living(name, self.incarnation),
             None if self.barred || guard.demands_login() => None,
-            None => guard.user(DEFAULT).filter(|_| guard.is_open(DEFAULT, AnonymousAccess::Welcome)),
+            None => {
+                guard.user(DEFAULT).filter(|_| guard.is_open(DEFAULT, AnonymousAccess::Welcome))
+            }
         }
     }
 
