@@ -143,7 +143,8 @@ pub async fn rows(
         converter.convert(op, &txn, &mut rows, first_row, findings)?;
         let (Converter { writer, targets, .. }, environment) = (&converter, op.environment(&txn));
         let rows = rows.into_iter().map(|row| row.values).collect();
-        let inserted = writer.insert(environment, targets, rows, OnDuplicate::Fail, first_row);
+        let ids = &mut sql_query::UnusedIds::default();
+        let inserted = writer.insert(environment, targets, rows, OnDuplicate::Fail, first_row, ids);
         inserted.await.map_err(as_alter_error)?;
         txn.commit().await.map_err(store_error)?;
     }

@@ -279,6 +279,7 @@ async fn fill(
     let open = op.session.transactions.enclosing().filter(|_| table.temporary);
     let txn = open.clone().unwrap_or_else(|| op.txn.clone());
     let (mut batches, mut records, mut outcome) = (source.rows.finish()?, 0, Outcome::default());
+    let ids = &mut sql_query::UnusedIds::default();
     while let Some(mut rows) = batches.next_batch()? {
         for row in &mut rows {
             for ((value, from), to) in row.iter_mut().zip(&source.columns).zip(&positions) {
@@ -288,7 +289,7 @@ async fn fill(
         let first_row = records + 1;
         records += rows.len() as u64;
         let inserted =
-            writer.insert(op.environment(&txn), &positions, rows, on_duplicate, first_row);
+            writer.insert(op.environment(&txn), &positions, rows, on_duplicate, first_row, ids);
         let Outcome { affected_rows, generated_id, .. } = inserted.await?;
         outcome.affected_rows += affected_rows;
         outcome.generated_id = outcome.generated_id.or(generated_id);

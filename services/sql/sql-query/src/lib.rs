@@ -77,4 +77,4 @@ pub use settings::{Enclosing, Settings, Switches};
 pub use stack::with_stack;
 pub use statement::{Pattern, Plan, Statement, evaluate, parse};
 pub use values::variable_content;
-pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter};
+pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter, UnusedIds};

@@ -13,7 +13,7 @@ use destination::Destination;
 use kit::resources::memory::Charge;
 use reader::{Line, Reader};
 use sql_query::schema::{Table, TableName};
-use sql_query::{Environment, OnDuplicate, Outcome, Plan, Statement, TableWriter};
+use sql_query::{Environment, OnDuplicate, Outcome, Plan, Statement, TableWriter, UnusedIds};
 use sql_types::{Charset, Collation, Context, Error, Kind, Level, Result, Type, Value, recode};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -44,6 +44,7 @@ pub struct Load {
     row_bytes: usize,
     /// The number of rows that were written before `rows`.
     written: u64,
+    unused_ids: UnusedIds,
     outcome: Outcome,
     /// For what it has added to the transaction.
     charge: Charge,
@@ -96,6 +97,7 @@ impl Load {
             rows: Vec::new(),
             row_bytes: 0,
             written: 0,
+            unused_ids: UnusedIds::default(),
             outcome: Outcome::default(),
         }))
     }
@@ -233,8 +235,8 @@ impl Load {
         let before = self.scope.txn.kept_bytes();
         let environment =
             Environment { session, transaction: &self.scope.txn, context: &mut self.cx };
-        let insert =
-            self.writer.insert(environment, &self.mapping.columns, rows, self.on_duplicate, first);
+        let (columns, ids) = (&self.mapping.columns, &mut self.unused_ids);
+        let insert = self.writer.insert(environment, columns, rows, self.on_duplicate, first, ids);
         let done = process.interruptible(insert).await??;
         let added_bytes = self.scope.txn.kept_bytes().saturating_sub(before);
         self.charge.grow_async(COPIES_OF_WRITES * added_bytes).await?;

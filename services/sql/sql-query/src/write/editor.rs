@@ -138,6 +138,18 @@ impl<'c> Change<'c> {
     }
 }
 
+/// Returns the indexes in which a row can have a duplicate whatever its value in `column` is.
+pub(super) fn keys_without(target: &Target, column: usize) -> impl Iterator<Item = usize> {
+    let indexes = &target.layout.indexes;
+    (0..indexes.len()).filter(move |&at| {
+        let parts = &indexes[at].parts;
+        indexes[at].unique
+            && is_complete(target, at)
+            && !parts.is_empty()
+            && parts.iter().all(|part| part.column != column)
+    })
+}
+
 /// The state of one statement's writes through one writer.
 pub(super) struct Editor<'w> {
     pub writer: &'w TableWriter,
@@ -230,17 +242,58 @@ impl<'w> Editor<'w> {
         transaction.expect_locks(&keys.start).map_err(store_error)
     }
 
-    /// Removes the inserts that have a duplicate. As in InnoDB, that gets only a shared lock, so
-    /// that many transactions can ignore the same row.
-    pub async fn leave_out_duplicates(
+    /// Returns for each row whether it is likely to be inserted, judging by the unique keys that do
+    /// not have the column `id`. It locks and reads those as the rows' inserts would, or with
+    /// `shares` as [`share_duplicates`](Self::share_duplicates) does.
+    pub async fn predict_inserts(
         &mut self,
-        inserts: &mut Vec<Change<'_>>,
+        rows: &[&[Value]],
+        id: usize,
+        shares: bool,
+        run: &mut Run<'_>,
+    ) -> Result<Vec<bool>> {
+        let (target, mut added) = (self.writer.own(), HashSet::new());
+        let layout = &target.layout;
+        let keys_of = |row: &&[Value]| {
+            let has_null =
+                |at: usize| layout.indexes[at].parts.iter().any(|it| row[it.column].is_null());
+            let indexes = keys_without(target, id).filter(|at| !has_null(*at));
+            Vec::from_iter(indexes.map(|at| Bytes::from(layout.parts_key(at, row))))
+        };
+        let keys = Vec::from_iter(rows.iter().map(keys_of));
+        if shares {
+            self.share_existing(keys.concat(), run).await?;
+        } else {
+            if rows.len() >= BATCH_ROWS {
+                self.prepare_many_locks(target.table().id, run).await?;
+            }
+            let all = keys.concat();
+            let locked = if self.locked_table == Some(target.table().id) { &[][..] } else { &all };
+            self.lock_and_read(locked, all.clone(), run).await?;
+        }
+        let is_new = |keys: Vec<Bytes>| {
+            let exists = |key| self.value(key).is_some() || self.taken.contains_key(key);
+            let is_new = !keys.iter().any(|key| exists(key) || added.contains(key));
+            added.extend(keys.into_iter().filter(|_| is_new));
+            is_new
+        };
+        Ok(keys.into_iter().map(is_new).collect())
+    }
+
+    /// Finds the duplicates of some inserts. As in InnoDB, they get only a shared lock, so that many
+    /// transactions can ignore the same row.
+    pub async fn share_duplicates(
+        &mut self,
+        inserts: &[Change<'_>],
         run: &mut Run<'_>,
     ) -> Result<()> {
-        let (target, transaction) = (self.writer.own(), run.transaction);
-        let keys = inserts.iter().flat_map(|it| it.unique_keys(target));
-        let existing = newest(transaction, keys.map(|(_, key)| key.clone()).collect()).await?;
-        let keys = Vec::from_iter(existing.into_iter().map(|(key, _)| key));
+        let keys = inserts.iter().flat_map(|it| it.unique_keys(self.writer.own()));
+        self.share_existing(keys.map(|(_, key)| key.clone()).collect(), run).await
+    }
+
+    async fn share_existing(&mut self, keys: Vec<Bytes>, run: &mut Run<'_>) -> Result<()> {
+        let transaction = run.transaction;
+        let keys = Vec::from_iter(newest(transaction, keys).await?.into_iter().map(|(key, _)| key));
         if !keys.is_empty() {
             let locked =
                 transaction.lock_and_get(&keys, Mode::Shared, Wait::For(run.settings.lock_wait));
@@ -250,8 +303,13 @@ impl<'w> Editor<'w> {
                 }
             }
         }
-        inserts.retain(|it| !it.unique_keys(target).any(|(_, key)| self.taken.contains_key(key)));
         Ok(())
+    }
+
+    /// Removes the inserts whose duplicate has a shared lock.
+    pub fn leave_out_duplicates(&self, inserts: &mut Vec<Change<'_>>) {
+        let target = self.writer.own();
+        inserts.retain(|it| !it.unique_keys(target).any(|(_, key)| self.taken.contains_key(key)));
     }
 
     /// Forgets what was read for the last batch.

@@ -1,4 +1,10 @@
 //! Gives out the ids of an AUTO_INCREMENT column within one statement.
+//!
+//! As in MySQL, a row that is not inserted leaves its id to the next one. But rows are locked and
+//! read in batches, for which they need their ids in advance. So a row first gets the id that it is
+//! [expected](Ids::expected) to have, and [uses one up](Ids::note_inserted) only when it is inserted.
+
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use sql_store::Transaction;
@@ -12,15 +18,23 @@ use crate::schema::{AutoIncrement, IndexId, Table};
 /// A statement that does not know its size reserves 1, 2, 4 and so on up to this many ids.
 const RESERVED_MAX: u64 = 65_535;
 
+/// The ids that one batch of a statement's rows leaves to the next.
+#[derive(Default)]
+pub struct UnusedIds(pub(super) Option<Ids>);
+
 pub(super) struct Ids {
     /// The position of the column.
     pub column: usize,
     kind: AutoIncrement,
     ty: Type,
     counter: Vec<u8>,
-    /// The ids that this statement has reserved and not used.
+    /// The ids that this statement has reserved and not taken.
     next: u64,
     end: u64,
+    /// Those that it has taken and that no inserted row has, in ascending order.
+    unused: VecDeque<u64>,
+    /// How many of those are meant for rows that wait to be written.
+    promised: usize,
     /// The greatest explicit id to which the counter has not been raised yet.
     explicit: u64,
     last_reserved: u64,
@@ -43,6 +57,8 @@ impl Ids {
             counter,
             next,
             end,
+            unused: VecDeque::new(),
+            promised: 0,
             explicit,
             last_reserved,
             has_jumped,
@@ -67,11 +83,31 @@ impl Ids {
     /// Notes an id that the statement gave itself, which later ids must exceed.
     pub fn note(&mut self, row: &[Value], run: &Run<'_>) {
         let id = self.of(row, run);
-        if self.kind == AutoIncrement::Sequential && (self.ty.unsigned || id as i64 > 0) {
+        if self.is_in_sequence(id) {
+            self.promised = self.promised.max(self.unused.partition_point(|it| *it <= id));
             self.explicit = self.explicit.max(id);
             self.has_jumped |= self.last_reserved > 0 && id >= self.next;
             self.next = self.next.max(id.saturating_add(1));
         }
+    }
+
+    /// Notes that a row has been inserted, so that no later one gets its id or a lower one.
+    pub fn note_inserted(&mut self, row: &[Value], is_generated: bool, run: &Run<'_>) {
+        if is_generated {
+            self.unused.pop_front();
+        } else if !self.unused.is_empty() && self.is_in_sequence(self.of(row, run)) {
+            let id = self.of(row, run);
+            self.unused.retain(|it| *it > id);
+        }
+    }
+
+    fn is_in_sequence(&self, id: u64) -> bool {
+        self.kind == AutoIncrement::Sequential && (self.ty.unsigned || id as i64 > 0)
+    }
+
+    /// Whether a row that is not inserted would waste an id that was reserved for it.
+    pub fn are_scarce(&self, run: &Run<'_>) -> bool {
+        self.kind == AutoIncrement::Sequential && run.settings.insert_id.is_none()
     }
 
     /// Whether rows with generated ids come after all others in the primary key.
@@ -105,26 +141,66 @@ impl Ids {
         run.transaction.has_written(&layout.parts_key(PRIMARY, row)).map_err(store_error)
     }
 
-    /// Returns a new id. `rows_left` is how many rows the statement may still need one for. With
-    /// `locks_in`, the statement is going to lock that table's row, and one request may do both.
-    pub async fn take(
+    /// Returns the id of a row if the rows before it use up those that were promised to them.
+    /// `rows_left` is how many rows the statement may still need one for. With `locks_in`, the
+    /// statement is going to lock that table's row, and one request may do both.
+    pub async fn expected(
         &mut self,
         rows_left: Option<u64>,
         locks_in: Option<&Layout>,
         run: &mut Run<'_>,
     ) -> Result<Value> {
+        self.follows_explicit |= self.has_jumped;
+        if self.unused.len() <= self.promised {
+            self.take(rows_left, locks_in, run).await?;
+        }
+        self.value(self.unused[self.promised], run)
+    }
+
+    /// Sets the last expected id aside for its row.
+    pub fn promise(&mut self) {
+        self.promised += 1;
+    }
+
+    /// Ends a batch of rows. The ids that they have not used are free for the next.
+    pub fn release(&mut self) {
+        self.promised = 0;
+    }
+
+    /// Returns the id of the next row that is inserted.
+    pub async fn due(&mut self, rows_left: Option<u64>, run: &mut Run<'_>) -> Result<Value> {
+        if self.unused.is_empty() {
+            Box::pin(self.take(rows_left, None, run)).await?;
+        }
+        self.value(self.unused[0], run)
+    }
+
+    /// Whether a row has the id that is due.
+    pub fn is_due(&self, row: &[Value], run: &Run<'_>) -> bool {
+        self.unused.front() == Some(&self.of(row, run))
+    }
+
+    fn value(&self, id: u64, run: &Run<'_>) -> Result<Value> {
+        sql_types::store(Value::UInt(id), &self.ty, "", 1, run.cx)
+    }
+
+    async fn take(
+        &mut self,
+        rows_left: Option<u64>,
+        locks_in: Option<&Layout>,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
         let is_whole_key =
             |it: &&Layout| self.appends_to(it) && it.indexes[PRIMARY].parts.len() == 1;
         let keyed = locks_in.filter(is_whole_key).filter(|_| self.ty.is_integer());
         let prefix = keyed.map(|layout| &layout.indexes[PRIMARY].prefix[..]);
-        self.follows_explicit |= self.has_jumped;
         let id = match self.kind {
             AutoIncrement::Snowflake => run.session.snowflake_id().await?,
             AutoIncrement::Sequential => self.next_in_sequence(rows_left, prefix, run).await?,
         };
         // Once the type is exhausted its greatest id repeats, and so is a duplicate, as in MySQL.
-        let greatest = self.ty.range().1 as u64;
-        sql_types::store(Value::UInt(id.min(greatest)), &self.ty, "", 1, run.cx)
+        self.unused.push_back(id.min(self.ty.range().1 as u64));
+        Ok(())
     }
 
     async fn next_in_sequence(

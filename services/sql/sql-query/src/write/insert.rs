@@ -1,12 +1,11 @@
 //! Runs INSERT and REPLACE.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_types::{Error, Result, Value};
 
-use super::editor::{Change, Editor, Image};
+use super::editor::{Change, Editor, Image, keys_without};
 use super::ids::Ids;
 use super::messages::{Messages, check_field, convert_for, trim_fields};
 use super::values::{Place, forgive};
@@ -158,16 +157,16 @@ pub(super) struct Inserter<'w> {
     editor: Editor<'w>,
     on_duplicate: OnDuplicate,
     upsert: Option<&'w Upsert>,
-    ids: Option<Ids>,
+    pub ids: Option<Ids>,
     /// How many rows the statement has, if that is known.
     pub row_count: Option<u64>,
+    /// Whether the statement has further rows beyond that count.
+    pub is_partial: bool,
     /// The positions of the columns that take a query's dates without a check.
     pub copied: Vec<usize>,
     pending: Vec<Pending>,
     /// The rows for a topic, in place of `pending`.
     messages: Messages,
-    /// Generated ids of rows that were not inserted. Later rows take them, as in MySQL.
-    spare_ids: VecDeque<Value>,
     records: u64,
     duplicates: u64,
     /// Whether any row was inserted or changed.
@@ -196,10 +195,10 @@ impl<'w> Inserter<'w> {
             upsert,
             ids: Ids::new(writer.table()),
             row_count: None,
+            is_partial: false,
             copied: Vec::new(),
             pending: Vec::new(),
             messages: Messages::default(),
-            spare_ids: VecDeque::new(),
             records: 0,
             duplicates: 0,
             wrote: false,
@@ -214,6 +213,18 @@ impl<'w> Inserter<'w> {
 
     fn ignores(&self) -> bool {
         self.on_duplicate == OnDuplicate::Ignore
+    }
+
+    /// Whether rows get their ids only when their batch's duplicates are known. MySQL reserves an
+    /// id for each row of VALUES, but none for a duplicate that comes from a query or a file.
+    fn defers_ids(&self, run: &Run<'_>) -> bool {
+        let has_other_key = |ids: &Ids| {
+            ids.are_scarce(run) && keys_without(self.target(), ids.column).next().is_some()
+        };
+        (self.ignores() || self.upsert.is_some())
+            && (self.row_count.is_none() || self.is_partial)
+            && self.editor.writer.view_checks.is_empty()
+            && self.ids.as_ref().is_some_and(has_other_key)
     }
 
     /// Adds a row from unconverted values for `columns`, which the carried values follow.
@@ -263,17 +274,18 @@ impl<'w> Inserter<'w> {
             return Ok(());
         }
         let (mut generated_id, is_alone) = (false, self.row_count == Some(1));
+        let is_deferred = self.defers_ids(run);
         if let Some(ids) = &mut self.ids {
             generated_id = ids.is_wanted(&values, run);
-            if generated_id {
+            if generated_id && !is_deferred {
                 // MySQL reserves an id for each row of the statement at first.
                 let first = self.outcome.generated_id.is_none()
                     && !self.pending.iter().any(|row| row.generated_id);
                 let left =
                     self.row_count.map(|count| if first { count } else { count - self.records });
                 let locks_in = (is_alone && !ignores).then_some(&target.layout);
-                values[ids.column] = ids.take(left, locks_in, run).await?;
-            } else if !(is_alone && ids.is_reused(&target.layout, &values, run)?) {
+                values[ids.column] = ids.expected(left, locks_in, run).await?;
+            } else if !is_deferred && !(is_alone && ids.is_reused(&target.layout, &values, run)?) {
                 ids.note(&values, run);
             }
         }
@@ -281,8 +293,13 @@ impl<'w> Inserter<'w> {
         if !self.editor.writer.passes_views(&values, ignores, run).await? {
             return Ok(());
         }
+        if let Some(ids) = self.ids.as_mut().filter(|_| generated_id && !is_deferred) {
+            ids.promise();
+        }
         self.pending.push(Pending { values, carried, place, generated_id });
-        let is_due = self.pending.len() >= BATCH_ROWS || self.runs_programs();
+        // Deferred ids cost each batch a request, so the batch of a load is not divided further.
+        let is_full = self.pending.len() >= BATCH_ROWS && !(is_deferred && self.is_partial);
+        let is_due = is_full || self.runs_programs();
         if is_due { Box::pin(self.flush(run)).await } else { Ok(()) }
     }
 
@@ -294,7 +311,7 @@ impl<'w> Inserter<'w> {
     }
 
     /// Writes the remaining rows. A failure among them comes before that of a later row, `fed`.
-    pub async fn finish(mut self, fed: Result<()>, run: &mut Run<'_>) -> Result<Outcome> {
+    pub async fn finish(&mut self, fed: Result<()>, run: &mut Run<'_>) -> Result<Outcome> {
         if fed.as_ref().is_err_and(|error| matches!(error.code, 1205 | 1213 | 1297 | 1317 | 3024)) {
             self.pending.clear();
             self.messages = Messages::default();
@@ -322,13 +339,23 @@ impl<'w> Inserter<'w> {
         } else if !self.wrote {
             self.outcome.insert_id = 0;
         }
-        Ok(self.outcome)
+        Ok(std::mem::take(&mut self.outcome))
     }
 
     async fn flush(&mut self, run: &mut Run<'_>) -> Result<()> {
         let (target, mut rows) = (self.target(), std::mem::take(&mut self.pending));
         if rows.is_empty() {
             return Ok(());
+        }
+        self.editor.clear();
+        // That takes a further read, which a bulk load is spared. An upsert changes its duplicates,
+        // so it cannot rely on those that it has found beforehand.
+        let only_skips = self.ignores() && self.upsert.is_none();
+        let shares =
+            only_skips && rows.len() < BATCH_ROWS && target.table().kind == TableKind::Stored;
+        let is_deferred = self.defers_ids(run);
+        if is_deferred {
+            Box::pin(self.give_ids(&mut rows, shares, run)).await?;
         }
         let mut row_ids = 0..;
         if target.layout.has_row_ids() {
@@ -342,15 +369,15 @@ impl<'w> Inserter<'w> {
         });
         let images = images.collect::<Result<Vec<Image>>>()?;
         let mut changes: Vec<_> = images.iter().map(Change::insert).collect();
-        self.editor.clear();
         if let Some(ids) = self.ids.as_ref().filter(|_| rows[0].generated_id) {
             ids.expect_rows(&target.layout, &images[0].row.key, run.transaction).await?;
         }
-        // That takes a further read, which a bulk load is spared. An upsert changes its duplicates,
-        // so it cannot rely on those that it has found beforehand.
-        let only_skips = self.ignores() && self.upsert.is_none();
-        if only_skips && changes.len() < BATCH_ROWS && target.table().kind == TableKind::Stored {
-            Box::pin(self.editor.leave_out_duplicates(&mut changes, run)).await?;
+        if shares {
+            // `give_ids` has looked for all duplicates but those of explicit ids.
+            if !is_deferred || rows.iter().any(|row| !row.generated_id) {
+                Box::pin(self.editor.share_duplicates(&changes, run)).await?;
+            }
+            self.editor.leave_out_duplicates(&mut changes);
         }
         self.editor.prepare(OWN, &changes, run).await?;
         if self.upsert.is_some() || self.on_duplicate == OnDuplicate::Replace {
@@ -367,23 +394,48 @@ impl<'w> Inserter<'w> {
         for (row, image) in rows.into_iter().zip(images) {
             self.write(row, image, run).await?;
         }
-        match &mut self.ids {
-            Some(ids) => ids.flush(run).await,
-            None => Ok(()),
+        let Some(ids) = &mut self.ids else { return Ok(()) };
+        ids.release();
+        ids.flush(run).await
+    }
+
+    /// Gives a batch its ids. A row that is going to be a duplicate has the id of the row after it.
+    async fn give_ids(
+        &mut self,
+        rows: &mut [Pending],
+        shares: bool,
+        run: &mut Run<'_>,
+    ) -> Result<()> {
+        let Some(ids) = &mut self.ids else { return Ok(()) };
+        let values = Vec::from_iter(rows.iter().map(|row| &row.values[..]));
+        let are_new = self.editor.predict_inserts(&values, ids.column, shares, run).await?;
+        let mut left =
+            rows.iter().zip(&are_new).filter(|(row, new)| row.generated_id && **new).count();
+        for (row, is_new) in rows.iter_mut().zip(are_new) {
+            if !row.generated_id {
+                ids.note(&row.values, run);
+                continue;
+            }
+            let rows_left = self.row_count.map(|_| left.max(1) as u64);
+            row.values[ids.column] = ids.expected(rows_left, None, run).await?;
+            if is_new {
+                ids.promise();
+                left -= 1;
+            }
         }
+        Ok(())
     }
 
     async fn write(&mut self, row: Pending, mut image: Image, run: &mut Run<'_>) -> Result<()> {
         if let Some(ids) = &self.ids {
             self.outcome.insert_id = ids.of(&image.row.values, run);
         }
-        let id_column = self.ids.as_ref().map(|ids| ids.column).filter(|_| row.generated_id);
-        let mut is_prepared = true;
-        if let Some(column) = id_column
-            && let Some(spare) = self.spare_ids.pop_front()
+        let (is_generated, mut is_prepared) = (row.generated_id, true);
+        if let Some(ids) = self.ids.as_mut().filter(|_| is_generated)
+            && !ids.is_due(&image.row.values, run)
         {
             let mut values = image.row.values;
-            self.spare_ids.push_back(std::mem::replace(&mut values[column], spare));
+            values[ids.column] = ids.due(self.row_count.map(|_| 1), run).await?;
             image = Image::of_values(self.target(), values, &image.row.key, run)?;
             is_prepared = false;
         }
@@ -419,12 +471,11 @@ impl<'w> Inserter<'w> {
         self.outcome.affected_rows += u64::from(inserted);
         self.wrote |= inserted;
         self.has_skipped |= !inserted;
-        match (&self.ids, id_column) {
-            (Some(ids), Some(_)) if inserted => {
+        if let Some(ids) = self.ids.as_mut().filter(|_| inserted) {
+            ids.note_inserted(&image.row.values, is_generated, run);
+            if is_generated {
                 self.outcome.generated_id.get_or_insert(ids.of(&image.row.values, run));
             }
-            (_, Some(column)) => self.spare_ids.push_front(image.row.values[column].clone()),
-            _ => {}
         }
         Ok(())
     }

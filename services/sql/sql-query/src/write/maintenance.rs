@@ -7,6 +7,7 @@ use sql_types::{Context, Error, Json, Kind, Result, Value};
 
 use super::editor::{Change, Editor, Image, duplicate_entry};
 use super::ids::Ids;
+use super::ids::UnusedIds;
 use super::insert::Inserter;
 use super::postings::{self, Audit};
 use super::values::Place;
@@ -22,8 +23,9 @@ use crate::session::{Environment, Outcome};
 const FAULTS_MAX: usize = 100;
 
 impl TableWriter {
-    /// Inserts rows as `INSERT INTO table (columns) VALUES rows` does. `first_row` is the number of
-    /// the first row in messages. Values for generated columns are replaced.
+    /// Inserts one batch of a statement's rows, as `INSERT INTO table (columns) VALUES rows` does.
+    /// `first_row` is the number of the first row in messages. Values for generated columns are
+    /// replaced.
     pub fn insert<'a>(
         &'a self,
         environment: Environment<'a>,
@@ -31,12 +33,14 @@ impl TableWriter {
         rows: Vec<Vec<Value>>,
         on_duplicate: OnDuplicate,
         first_row: u64,
+        unused: &'a mut UnusedIds,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             let run = &mut exec::start(environment, &[], self.slot_count);
             run.cx.strict = run.cx.mode.is_strict() && on_duplicate != OnDuplicate::Ignore;
             let mut inserter = Inserter::new(self, on_duplicate, None);
-            inserter.row_count = Some(rows.len() as u64);
+            (inserter.row_count, inserter.is_partial) = (Some(rows.len() as u64), true);
+            inserter.ids = unused.0.take().or(inserter.ids.take());
             let mut fed = Ok(());
             for (number, values) in (first_row..).zip(rows) {
                 fed = inserter.push_values(columns, values, number, run).await;
@@ -44,7 +48,9 @@ impl TableWriter {
                     break;
                 }
             }
-            inserter.finish(fed, run).await
+            let outcome = inserter.finish(fed, run).await;
+            unused.0 = inserter.ids;
+            outcome
         })
     }
 

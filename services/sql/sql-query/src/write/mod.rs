@@ -42,6 +42,7 @@ use foreign::{Child, Parent};
 
 pub(crate) use change::{ChangePlan, ChangeTarget};
 pub use finder::RowFinder;
+pub use ids::UnusedIds;
 pub(crate) use insert::{InsertPlan, NewRows, Upsert};
 pub use rebuild::ChangedRows;
 
