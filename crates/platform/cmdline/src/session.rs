@@ -10,16 +10,22 @@ use hyper_util::rt::TokioIo;
 use kit::Stream;
 use kit::cli::HttpAccess;
 use kit::cli::report::{Exit, Failed};
+use rustix::net::sockopt;
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::{sleep, timeout};
 
 /// An idle connection is not watched, so one that has been idle for longer is not trusted.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 const SILENCE_CHECK: Duration = Duration::from_millis(500);
+/// While a request without a time limit waits, its node gets a health check at this interval.
+const HEALTH_CHECK: Duration = Duration::from_secs(5);
+/// The node is given up when it has left so many checks in a row unanswered.
+const MISSED_CHECKS_MAX: u32 = 3;
 
 /// The implementation of [`kit::cli::Session`].
 pub struct Session {
@@ -143,6 +149,68 @@ impl Session {
         Ok(Connection { sender, target, runtime })
     }
 
+    /// Sends a request, and waits for its answer until `give_up` completes with the reason.
+    fn send_until(
+        &self,
+        mut request: http::Request<Bytes>,
+        give_up: impl AsyncFnOnce(&Target) -> Box<dyn Error>,
+    ) -> Result<http::Response<Bytes>, Failed> {
+        let mut connection = self.connection()?;
+        let Connection { sender, target, runtime } = &mut connection;
+        self.address_and_login(&mut request, target).ok_or_else(|| {
+            Failed::new(Exit::Usage, format!("`{}` is not a host name", target.host))
+        })?;
+        let safe = request.method().is_safe();
+        let exchange = async {
+            let (exchange, endpoint) = (exchange(sender, request), target.endpoint);
+            match safe && self.options.endpoints.len() > 1 {
+                true => unless_silent(&self.options.endpoints[endpoint], exchange).await,
+                false => Some(exchange.await),
+            }
+            .ok_or("the node does not answer")?
+        };
+        let response = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                response = exchange => response,
+                why = give_up(target) => Err(why),
+            }
+        });
+        let response = response.map_err(|why| {
+            self.leave(target);
+            let what = format!("no answer from {}: {why}", target.address());
+            match safe {
+                true => Failed::new(Exit::Unavailable, what)
+                    .help("`underpin status` shows which nodes are up; more time: --timeout"),
+                false => Failed::new(Exit::Unknown, what)
+                    .help("the request may have been done: check before repeating it"),
+            }
+        })?;
+        if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {
+            self.leave(target);
+        } else if response.status().is_success() {
+            // After an error, the node may close the connection without reading the whole request.
+            self.state().idle.push((connection, Instant::now()));
+        }
+        Ok(response)
+    }
+
+    /// Completes when a node answers no health check, as one that is frozen or cut off.
+    async fn silence(&self, target: &Target) {
+        let check = async || {
+            let request = http::Request::get("/livez").header(header::HOST, target.address());
+            exchange(&mut dial(target, &self.options).await?, request.body(Bytes::new())?).await
+        };
+        let mut missed = 0;
+        while missed < MISSED_CHECKS_MAX {
+            if missed == 0 {
+                sleep(HEALTH_CHECK).await;
+            }
+            // A refusal is an answer too: a node that is stopping still finishes its requests.
+            missed = if timeout(HEALTH_CHECK, check()).await.is_ok() { 0 } else { missed + 1 };
+        }
+    }
+
     fn address_and_login(&self, request: &mut http::Request<Bytes>, to: &Target) -> Option<()> {
         let headers = request.headers_mut();
         headers.insert(header::HOST, HeaderValue::try_from(to.address()).ok()?);
@@ -169,41 +237,27 @@ impl kit::cli::Session for Session {
 
     fn send(
         &self,
-        mut request: http::Request<Bytes>,
+        request: http::Request<Bytes>,
         extra_time: Duration,
     ) -> Result<http::Response<Bytes>, Failed> {
-        let mut connection = self.connection()?;
-        let Connection { sender, target, runtime } = &mut connection;
-        self.address_and_login(&mut request, target).ok_or_else(|| {
-            Failed::new(Exit::Usage, format!("`{}` is not a host name", target.host))
-        })?;
-        let safe = request.method().is_safe();
-        let time = self.options.timeout + extra_time;
-        let exchange = async {
-            let (exchange, endpoint) = (exchange(sender, request), target.endpoint);
-            match safe && self.options.endpoints.len() > 1 {
-                true => unless_silent(&self.options.endpoints[endpoint], exchange).await,
-                false => Some(exchange.await),
-            }
-            .ok_or("the node does not answer")?
-        };
-        let response = runtime.block_on(within(time, exchange)).map_err(|why| {
-            self.leave(target);
-            let what = format!("no answer from {}: {why}", target.address());
-            match safe {
-                true => Failed::new(Exit::Unavailable, what)
-                    .help("`underpin status` shows which nodes are up; more time: --timeout"),
-                false => Failed::new(Exit::Unknown, what)
-                    .help("the request may have been done: check before repeating it"),
-            }
-        })?;
-        if response.status() == http::StatusCode::SERVICE_UNAVAILABLE {
-            self.leave(target);
-        } else if response.status().is_success() {
-            // After an error, the node may close the connection without reading the whole request.
-            self.state().idle.push((connection, Instant::now()));
-        }
-        Ok(response)
+        let time = self.options.timeout.saturating_add(extra_time);
+        self.send_until(request, async |_| {
+            sleep(time).await;
+            "timed out".into()
+        })
+    }
+
+    fn send_and_wait(
+        &self,
+        request: http::Request<Bytes>,
+        limit: Option<Duration>,
+    ) -> Result<Option<http::Response<Bytes>>, Failed> {
+        let mut is_late = false;
+        let answer = self.send_until(request, async |target| {
+            is_late = timeout(limit.unwrap_or(Duration::MAX), self.silence(target)).await.is_err();
+            "the node does not answer".into()
+        });
+        if is_late { Ok(None) } else { answer.map(Some) }
     }
 }
 
@@ -231,14 +285,14 @@ async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Box<dyn Error>>>,
 ) -> Result<T, Box<dyn Error>> {
-    tokio::time::timeout(time, work).await.map_err(|_| "timed out")?
+    timeout(time, work).await.map_err(|_| "timed out")?
 }
 
 /// Gives up once another connection has found the node at this endpoint silent.
 async fn unless_silent<T>(endpoint: &str, work: impl Future<Output = T>) -> Option<T> {
     let (mut work, was_silent) = (std::pin::pin!(work), client::is_known_silent(endpoint));
     loop {
-        match tokio::time::timeout(SILENCE_CHECK, &mut work).await {
+        match timeout(SILENCE_CHECK, &mut work).await {
             Ok(result) => return Some(result),
             Err(_) if !was_silent && client::is_known_silent(endpoint) => return None,
             Err(_) => {}
@@ -249,6 +303,7 @@ async fn unless_silent<T>(endpoint: &str, work: impl Future<Output = T>) -> Opti
 async fn dial(target: &Target, options: &Options) -> Result<SendRequest<Body>, Box<dyn Error>> {
     let socket = TcpStream::connect(target.address()).await?;
     socket.set_nodelay(true)?;
+    keep_alive(&socket)?;
     let stream: Box<dyn Stream> = if target.tls {
         let (config, name) = options.tls_for(&target.host)?;
         Box::new(tokio_rustls::TlsConnector::from(config).connect(name, socket).await?)
@@ -258,6 +313,14 @@ async fn dial(target: &Target, options: &Options) -> Result<SendRequest<Body>, B
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection.with_upgrades());
     Ok(sender)
+}
+
+/// A connection that waits for hours must not be forgotten by a firewall, and must notice when its
+/// node's machine has restarted.
+fn keep_alive(socket: &TcpStream) -> std::io::Result<()> {
+    sockopt::set_socket_keepalive(socket, true)?;
+    sockopt::set_tcp_keepidle(socket, HEALTH_CHECK)?;
+    Ok(sockopt::set_tcp_keepintvl(socket, HEALTH_CHECK)?)
 }
 
 /// Two sockets that are connected to each other, and to no other process.

@@ -22,9 +22,6 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a statement of a script may take without `--timeout`. Giving up early would leave a
-/// dump half loaded.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A file that has not shown itself as a dump by this statement is not checked before it runs.
 const DUMP_SHOWS_WITHIN: usize = 20;
 /// How many files may `source` each other. One that sources itself would never end.
@@ -38,6 +35,7 @@ pub const SQL: Command = Command { grammar: Sql::command, connects: true, run };
 #[command(name = "sql")]
 struct Sql {
     /// The statements, separated by semicolons. Without them, they are read from standard input.
+    /// They have no time limit unless you pass `--timeout`.
     /// The word `promote` makes a replica writable after its source is lost. The word
     /// `switchover` first compares the tables and makes them read-only on the source
     statements: Option<String>,
@@ -55,8 +53,8 @@ struct Sql {
 struct Shell<'a> {
     remote: &'a dyn Remote,
     json: bool,
-    /// What a request may take beyond `--timeout`.
-    extra_time: Duration,
+    /// How long a statement may take, if the user has said so.
+    limit: Option<Duration>,
     database: Value,
     session: Value,
     quoting: Quoting,
@@ -71,9 +69,11 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     if accept_uncertain && statements.as_deref() != Some("switchover") {
         return Err(Failed::new(Exit::Usage, "--accept-uncertain is only for the word switchover"));
     }
-    let (extra_time, session, quoting, is_uncommitted) = Default::default();
+    let is_limited = matches.value_source("timeout") == Some(ValueSource::CommandLine);
+    let limit = matches.get_one::<Duration>("timeout").copied().filter(|_| is_limited);
+    let (session, quoting, is_uncommitted) = Default::default();
     let database = database.into();
-    let mut shell = Shell { remote, json, extra_time, database, session, quoting, is_uncommitted };
+    let mut shell = Shell { remote, json, limit, database, session, quoting, is_uncommitted };
     if let Some(statements) = statements {
         // These take as long as they need, since a timeout would end them halfway.
         if statements == "switchover" || statements == "promote" {
@@ -88,20 +88,10 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
             return shell.show(&answer.json()?);
         }
         let body = json!({"sql": statements, "database": shell.database});
-        let answer = remote.http("POST", "/v1/sql", Some(&body)).map_err(|failed| {
-            let note = "an unfinished statement ends with its request; more time: --timeout";
-            if failed.exit == Exit::Unknown { failed.line("note", note) } else { failed }
-        })?;
+        let answer = shell.request("/v1/sql", "application/json", body.to_string().into())?;
         return shell.show(&answer.json()?);
     }
-    let result = if io::stdin().is_terminal() {
-        shell.converse()
-    } else {
-        if matches.value_source("timeout") != Some(ValueSource::CommandLine) {
-            shell.extra_time = SCRIPT_TIMEOUT;
-        }
-        shell.run_script()
-    };
+    let result = if io::stdin().is_terminal() { shell.converse() } else { shell.run_script() };
     if !shell.session.is_null() {
         // This ends the session now. If it fails, the session ends when it has been idle.
         let body = json!({"sql": "ROLLBACK", "session": shell.session});
@@ -206,12 +196,20 @@ impl Shell<'_> {
             (None, Some(database)) => format!("?database={}", escape(database)),
             (None, None) => String::new(),
         };
-        let (http, text) = (self.remote.session()?, bytes::Bytes::from(text));
-        let request = Request::post(format!("/v1/sql/bytes{query}"))
-            .header(header::CONTENT_TYPE, "application/octet-stream")
-            .body(text)
-            .expect("the query is escaped");
-        let (head, body) = http.send(request, self.extra_time)?.into_parts();
+        self.request(&format!("/v1/sql/bytes{query}"), "application/octet-stream", text)
+    }
+
+    /// Sends statements, and waits for their answer.
+    fn request(&self, target: &str, content_type: &str, body: Vec<u8>) -> Result<Response, Failed> {
+        let request = Request::post(target).header(header::CONTENT_TYPE, content_type);
+        let request = request.body(body.into()).expect("the query is escaped");
+        let Some(answer) = self.remote.session()?.send_and_wait(request, self.limit)? else {
+            let what = "the statement was cancelled, because it took longer than --timeout";
+            return Err(Failed::new(Exit::Unknown, what)
+                .line("note", "its transaction is rolled back, unless it was just committing")
+                .help("leave --timeout out to wait for as long as the statement takes"));
+        };
+        let (head, body) = answer.into_parts();
         Ok(Response { status: head.status.as_u16(), body: body.into() })
     }
 

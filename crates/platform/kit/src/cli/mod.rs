@@ -58,6 +58,16 @@ pub trait Session: Send + Sync {
         extra_time: Duration,
     ) -> Result<http::Response<Bytes>, Failed>;
 
+    /// Sends a request whose work may take any time, such as an SQL statement, and waits for as
+    /// long as the node is alive. Returns `None`, and closes the connection, once `limit` has passed.
+    fn send_and_wait(
+        &self,
+        request: http::Request<Bytes>,
+        limit: Option<Duration>,
+    ) -> Result<Option<http::Response<Bytes>>, Failed> {
+        self.send(request, limit.unwrap_or(Duration::MAX)).map(Some)
+    }
+
     /// How another program can send such requests.
     fn access(&self) -> Result<HttpAccess, Failed>;
 
