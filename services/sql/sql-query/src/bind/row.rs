@@ -16,7 +16,7 @@ use super::origin::Text;
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
 use crate::indexed::{may_differ, neutral, outside_utc};
-use crate::ir::{Expr, JsonKey, Op, slots_of};
+use crate::ir::{Expr, JsonKey, JsonNumber, Op, slots_of};
 use crate::schema::Table;
 use crate::syntax::statement::{parse_expression, parse_rows};
 
@@ -121,25 +121,28 @@ pub(crate) fn generated_columns(
     Ok(computed)
 }
 
-/// Returns the generated columns that hold texts from JSON. `virtuals` have been bound already.
-pub(super) fn json_keys(
+/// Returns the generated columns that hold texts and numbers from JSON. `virtuals` have been bound
+/// already.
+pub(super) fn json_columns(
     table: &Arc<Table>,
     virtuals: &[(usize, Expr)],
     cx: &Context,
-) -> Vec<JsonKey> {
-    let mut keys = Vec::from_iter(virtuals.iter().filter_map(|(at, it)| JsonKey::of(*at, it)));
+) -> (Vec<JsonKey>, Vec<JsonNumber>) {
     if !table.columns.iter().any(|column| column.ty.kind == Kind::Json) {
-        return keys;
+        return Default::default();
     }
-    for (at, column) in table.columns.iter().enumerate().filter(|(_, it)| it.ty.is_text()) {
+    let mut all = virtuals.to_vec();
+    for (at, column) in table.columns.iter().enumerate() {
         if let Some(generated) = column.generated.as_ref().filter(|it| it.stored)
+            && (column.ty.is_text() || column.ty.is_numeric())
             && let Ok(value) = row_expression(&generated.expression, table, cx)
         {
             let store = Op::Store(column.name.clone());
-            keys.extend(JsonKey::of(at, &Expr::new(store, vec![value], column.ty.clone())));
+            all.push((at, Expr::new(store, vec![value], column.ty.clone())));
         }
     }
-    keys
+    let keys = all.iter().filter_map(|(at, it)| JsonKey::of(*at, it));
+    (keys.collect(), all.iter().filter_map(|(at, it)| JsonNumber::of(*at, it)).collect())
 }
 
 /// Parses and binds a chunk of the rows that a long INSERT has kept as text.

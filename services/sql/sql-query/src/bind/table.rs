@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sql_types::{Coercibility, Error, Kind, Result, Type};
 
 use super::binder::{Binder, Dependencies};
-use super::row::{generated_columns, json_keys};
+use super::row::{generated_columns, json_columns};
 use super::scope::{Field, names};
 use super::source::{as_column, rename, table_fields};
 use crate::ir::{Block, Expr, Item, Joined, Slot, Source, SourceKind, Stored};
@@ -121,8 +121,10 @@ impl<'a> Binder<'a> {
         for (index, usable) in layout.indexes.iter().zip(&mut usable) {
             *usable &= !index.parts.iter().any(|part| differing.contains(&part.column));
         }
+        let (json_keys, json_numbers) = json_columns(&table, &computed, self.cx);
         let stored = Stored {
-            json_keys: json_keys(&table, &computed, self.cx),
+            json_keys,
+            json_numbers,
             computed,
             usable,
             forced,

@@ -142,6 +142,7 @@ pub(crate) struct Stored {
     /// The expressions of its virtual columns, by position.
     pub computed: Vec<(usize, Expr)>,
     pub json_keys: Vec<JsonKey>,
+    pub json_numbers: Vec<JsonNumber>,
     /// For each index of the layout, whether the planner may use it.
     pub usable: Vec<bool>,
     pub forced: bool,
@@ -258,6 +259,19 @@ pub(crate) fn rejects_null(condition: &Expr, own: &dyn Fn(&Expr) -> bool) -> boo
         (_, Some(("not", [test]))) => matches!(test.as_call(), Some(("isnull", [x])) if own(x)),
         _ => own(condition),
     }
+}
+
+/// A numeric column that is generated from the value at a path of a JSON column.
+#[derive(Clone)]
+pub(crate) struct JsonNumber {
+    /// The positions of the two columns.
+    pub column: usize,
+    pub document: usize,
+    pub path: sql_types::Value,
+    /// Whether it is made from the text of the value, as `->>` gives it.
+    pub is_unquoted: bool,
+    /// The type to which that is cast first.
+    pub cast: Option<sql_types::Type>,
 }
 
 /// A column that is generated from the text at a path of a JSON column.

@@ -6,6 +6,7 @@ use super::derived::plan_derived;
 use super::extremes::{
     Groups, extreme_orders, lone_scan, plan_extreme, plan_extremes, plan_groups,
 };
+use super::json_numbers::use_json_numbers;
 use super::order::Want;
 use super::selectivity::Estimator;
 use crate::ir::{
@@ -16,6 +17,7 @@ use crate::ir::{
 /// Plans a query. `repeated` says that it will run once for each row of another.
 pub(crate) fn plan_block(mut block: Block, repeated: bool, slots: &mut Slots) -> Rows {
     block.order.retain(|key| !key.expr.is_fixed());
+    use_json_numbers(&mut block.from, slots);
     plan_derived(&mut block, slots);
     slots.assumptions.note(&block);
     let later = later_slots(&block);

@@ -59,12 +59,17 @@ impl JsonKey {
 }
 
 /// Returns the column and the path of `->>`, or of JSON_UNQUOTE around JSON_EXTRACT.
-fn extracted(text: &Expr) -> Option<(Slot, &Value)> {
+pub(super) fn extracted(text: &Expr) -> Option<(Slot, &Value)> {
     let arguments = match text.as_call()? {
         ("->>", arguments) => arguments,
         ("json_unquote", [inner]) if let ("json_extract" | "->", all) = inner.as_call()? => all,
         _ => return None,
     };
+    place(arguments)
+}
+
+/// Returns the column and the path among the arguments of JSON_EXTRACT.
+pub(super) fn place(arguments: &[Expr]) -> Option<(Slot, &Value)> {
     let [document, path] = arguments else { return None };
     document.as_slot().filter(|_| document.ty.kind == Kind::Json).zip(path.as_constant())
 }

@@ -12,7 +12,8 @@
 //! can change. `work` estimates both plans.
 //!
 //! An index only narrows what is read. Every condition is still checked on each row, so a range
-//! that is too wide costs time but cannot change a result. The one exception is in `ir/residual.rs`.
+//! that is too wide costs time but cannot change a result. The exceptions are in `ir/residual.rs` and,
+//! as in MySQL, in `json_numbers`.
 
 mod access;
 pub(crate) mod assumptions;
@@ -28,6 +29,7 @@ mod graph;
 mod initializers;
 mod join;
 mod json_keys;
+mod json_numbers;
 mod keyed;
 mod membership;
 mod order;

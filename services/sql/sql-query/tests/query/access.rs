@@ -199,3 +199,30 @@ async fn two_conditions_on_a_prefix_index_find_a_row_that_equals_both() {
     c.ok("INSERT INTO p VALUES (1, 'ssa')").await;
     assert_eq!(c.ok("SELECT id FROM p WHERE s = 'ssa' AND s = 'ßa' FOR UPDATE").await, "1");
 }
+
+/// MySQL uses the index for each of these conditions.
+#[tokio::test]
+async fn a_number_from_json_is_looked_up_in_the_column_that_is_generated_from_it() {
+    let mut c = Connection::new();
+    c.ok("CREATE TABLE t (id INT PRIMARY KEY, doc JSON, owner INT AS (doc->>'$.owner'), \
+          price DECIMAL(8,2) AS (doc->'$.price') STORED, KEY (owner), KEY (price)); \
+          INSERT INTO t (id, doc) WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r \
+          LIMIT 200) SELECT i, JSON_OBJECT('owner', i, 'price', i + 0.5) FROM r")
+        .await;
+    for (condition, ids) in [
+        ("doc->>'$.owner' = 7", &["7"][..]),
+        ("7 = JSON_EXTRACT(doc, '$.owner')", &["7"]),
+        ("doc->>'$.owner' IN (7, 8)", &["7", "8"]),
+        ("doc->'$.owner' IN (7, -1, -2, -3, -4, -5, -6, -7, -8)", &["7"]),
+        ("doc->'$.owner' BETWEEN 7 AND 8", &["7", "8"]),
+        ("doc->>'$.owner' > 199 OR id = 1", &["1", "200"]),
+        ("doc->'$.price' <= 2.5", &["1", "2"]),
+    ] {
+        let query = format!("SELECT id FROM t WHERE {condition}");
+        assert_eq!(c.check_reads(&[(&query, 2)]).await, [ids], "{condition}");
+    }
+    c.check_reads(&[("DELETE FROM t WHERE doc->>'$.owner' = 7", 1)]).await;
+    let found =
+        c.run("SELECT id FROM t WHERE doc->>'$.owner' = ?", &[Value::Int(8)]).await.unwrap();
+    assert_eq!((found.rows, found.outcome.rows_examined), (vec!["8".to_owned()], 1));
+}

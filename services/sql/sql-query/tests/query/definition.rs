@@ -89,6 +89,7 @@ fn column(name: &str, item: &str, id: usize) -> Column {
         "DATETIME" => Kind::DateTime,
         "TIMESTAMP" => Kind::Timestamp,
         "ENUM" => Kind::Enum,
+        "JSON" => Kind::Json,
         other => panic!("unknown type {other}"),
     };
     let mut sizes = declared.split(['(', ',', ')']).filter_map(|size| size.parse().ok());
