@@ -140,8 +140,9 @@ impl Value {
 
     /// Reads a date without warnings, and without asking whether `sql_mode` allows it.
     pub(crate) fn read_datetime(&self, cx: &Context) -> Option<Parsed> {
-        let exact =
-            |value, has_time| Some(Parsed { value, has_time, has_garbage: false, utc: None });
+        let exact = |value, has_time| {
+            Some(Parsed { value, has_time, has_garbage: false, has_bad_offset: false, utc: None })
+        };
         match self {
             Value::Null => None,
             Value::Date(date) => exact(*date, false),
@@ -153,7 +154,8 @@ impl Value {
             }
             Value::Json(json) => json_date(json)?.read_datetime(cx),
             _ => match self.as_bytes() {
-                Some(text) => parse::datetime(&microseconds(text, cx), &cx.zone),
+                Some(text) => parse::datetime(&microseconds(text, cx), &cx.zone)
+                    .filter(|it| !it.has_bad_offset || cx.generates_column),
                 None => parse::datetime_from_number(&self.to_decimal(cx).ok()?),
             },
         }

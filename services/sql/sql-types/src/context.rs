@@ -41,6 +41,10 @@ pub struct Context {
     /// `block_encryption_mode`. A function keeps the one under which it was resolved.
     #[serde(skip)]
     pub block_mode: BlockMode,
+    /// Whether a generated column is being computed. A time with a malformed offset then still counts
+    /// as a time, because the index entries that earlier releases have stored must be found again.
+    #[serde(skip)]
+    pub generates_column: bool,
     #[serde(skip)]
     state: Mutex<State>,
 }
@@ -80,6 +84,7 @@ impl Context {
             group_concat_max_len: 1024,
             div_precision_increment: 4,
             block_mode: BlockMode::default(),
+            generates_column: false,
             state: Mutex::new(State { seed, ..State::default() }),
         }
     }
@@ -130,7 +135,8 @@ impl Context {
 
     /// A context with the same settings, for conversions whose warnings nobody should see.
     pub fn quiet(&self) -> Context {
-        Context { mode: self.mode, zone: self.zone.clone(), ..Context::new(self.now_micros, 0) }
+        let Context { mode, generates_column, now_micros, .. } = *self;
+        Context { mode, generates_column, zone: self.zone.clone(), ..Context::new(now_micros, 0) }
     }
 
     /// The same, except that a warning is an error.

@@ -59,6 +59,7 @@ pub use geometry::{Geometry, Spatial};
 pub use json::{Json, JsonPath};
 pub use mode::SqlMode;
 pub use store::{copies_date, store};
+pub use time::parse::without_offset;
 pub use time::{DateReading, DateTime, Time, TimeZone};
 pub use types::{Coercibility, Declaration, FLOATING, Kind, Type, Wire};
 pub use value::Value;

@@ -73,6 +73,9 @@ impl Typer<'_> {
             left = lenient_dates("in", [left, values].concat());
             values = left.split_off(1);
         }
+        for (value, column) in values.iter_mut().zip(left.iter().cycle()) {
+            *value = self.without_offset(value.clone(), column)?;
+        }
         let is_mixed = |at: usize| are_mixed([&left[at], &values[at]].into_iter());
         // The comparisons of rows would each evaluate the left side again.
         let repeats = left.len() > 1 && left.iter().any(|it| it.volatile || it.calls_function());

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use sql_types::{Charset, Collation, Kind, Type, Value};
+use sql_types::{Charset, Collation, Kind, Type, Value, without_offset};
 
 use super::scope::{Clause, Scopes};
 use crate::ir::{Expr, InList, Op, Term};
@@ -29,6 +29,8 @@ enum Guard {
     Any,
     /// A string that every character set holds.
     Ascii,
+    /// Such a string that is compared with a DATE, and has no offset to be left out.
+    Day,
     /// A string that is compared with a number.
     Digits,
     /// A decimal with this many digits after its point.
@@ -104,6 +106,7 @@ impl Guard {
             _ if literal.is_integer() => is_exact.then_some(Guard::Any),
             Kind::Decimal => is_exact.then_some(Guard::Scale(literal.scale)),
             _ if is_exact => Some(Guard::Digits),
+            _ if column.kind == Kind::Date => Some(Guard::Day),
             _ if column.has_date() => Some(Guard::Ascii),
             _ if !column.is_text() => None,
             _ if is_in(column, Charset::Utf8mb4) => Some(Guard::Any),
@@ -119,6 +122,9 @@ impl Guard {
         match self {
             Guard::Any => true,
             Guard::Ascii => value.as_bytes().is_some_and(|it| it.is_ascii()),
+            Guard::Day => {
+                value.as_bytes().is_some_and(|it| it.is_ascii() && without_offset(it).is_none())
+            }
             Guard::Digits => value.as_bytes().is_some_and(|it| it.iter().all(u8::is_ascii_digit)),
             Guard::Scale(scale) => type_of(value).scale == *scale,
             Guard::SameType(ty) => type_of(value) == *ty,

@@ -172,6 +172,7 @@ impl Typer<'_> {
             if item.ty.kind == Kind::Year { self.adapted(left, &item)? } else { left.clone() };
         let sides = unmix(operator, exact_operands(vec![left, item], self)?)?;
         let sides = self.without_time(convertible(operator, sides, self.origin)?)?;
+        let sides = self.without_offsets(operator, sides)?;
         Ok(dates_without_nulls(operator, lenient_dates(operator, sides)))
     }
 
@@ -188,6 +189,45 @@ impl Typer<'_> {
             }
         }
         Ok(pair)
+    }
+
+    /// Beside a DATE, MySQL ignores the offset of a string that is the same for all rows, so
+    /// `'2024-05-02T00:00:00+02:00'` is May 2 in every zone. It does convert a parameter.
+    pub(super) fn without_offset(&mut self, text: Expr, other: &Expr) -> Result<Expr> {
+        let applies = other.ty.kind == Kind::Date && text.ty.is_text() && text.is_fixed();
+        if !applies || self.origin.is_definition() || has_parameter(&text) {
+            return Ok(text);
+        }
+        if let Some(value) = folded(&text, self.cx) {
+            let local = value.as_bytes().and_then(|it| sql_types::without_offset(it));
+            let constant = |it: &[u8]| Expr::constant(Value::string(it.to_vec()), text.ty.clone());
+            return Ok(local.map_or_else(|| text.clone(), constant));
+        }
+        match text
+            .has_part(|it| matches!(it.op, Op::Local(_) | Op::UserVariable(_) | Op::Scalar(..)))
+        {
+            true => self.function("without offset", vec![text]),
+            false => Ok(text),
+        }
+    }
+
+    /// The same for all operands of a comparison of the first with each of the others.
+    pub(super) fn without_offsets(
+        &mut self,
+        name: &str,
+        mut operands: Vec<Expr>,
+    ) -> Result<Vec<Expr>> {
+        let has_day = operands.iter().any(|it| it.ty.kind == Kind::Date);
+        if has_day && compares(name) && name != "field" {
+            for at in 1..operands.len() {
+                operands[at] = self.without_offset(operands[at].clone(), &operands[0])?;
+            }
+            // The first argument of NULLIF is also its result.
+            if name != "nullif" && operands.len() > 1 {
+                operands[0] = self.without_offset(operands[0].clone(), &operands[1])?;
+            }
+        }
+        Ok(operands)
     }
 
     /// MySQL stores a late value as a date or a time to search an index of those. In a range it then

@@ -50,6 +50,7 @@ impl Typer<'_> {
         let is_field = name == "field" && !self.origin.is_definition();
         let args = if is_field { field_operands(args, self.cx)? } else { args };
         let args = lenient_dates(name, convertible(name, unmix(name, args)?, self.origin)?);
+        let args = self.without_offsets(name, args)?;
         let args = inexact_operands(name, args, self.origin, self.cx);
         let arguments = args
             .iter()

@@ -187,6 +187,12 @@ impl Run<'_> {
             (Op::Call(_, function), [a, b]) => self.call_with_two(expr, function, [a, b]),
             (Op::Call(_, function), [_, _, _, ..]) => self.call_with_many(expr, function),
             (Op::ReadDate(reading), _) => self.compute_date(expr, *reading),
+            (Op::Store(_), [a]) => {
+                let before = std::mem::replace(&mut self.cx.generates_column, true);
+                let stored = self.compute(a).and_then(|value| self.apply(expr, &[value]));
+                self.cx.generates_column = before;
+                stored
+            }
             (_, [a]) => {
                 let values = [self.compute(a)?];
                 self.apply(expr, &values)

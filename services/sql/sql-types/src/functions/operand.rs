@@ -11,6 +11,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     define("as operand", (2, 2), operand_type, operand),
     // The number in a string, with all its digits.
     define("as exact", (1, 1), |_| Ok(Type::decimal(65, 30).not_null()), exact_number),
+    // A text with a date and a time, without the offset that may follow them.
+    define("without offset", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(local_part(c))),
     // The part of a text that is read as a number, or as an integer.
     define("number part", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(number_part(c, b""))),
     define("integer part", (1, 1), |b| Ok(b.ty(0).clone()), |c| Ok(number_part(c, b".eE"))),
@@ -25,6 +27,13 @@ fn exact_number(c: &Call) -> Result<Value> {
     }
     let tiny = crate::number::scan(b"1e-72").to_decimal();
     Ok(Value::Decimal(if double < 0.0 { tiny.negated() } else { tiny }))
+}
+
+fn local_part(c: &Call) -> Value {
+    match c[0].as_bytes().and_then(|text| crate::without_offset(text)) {
+        Some(local) => crate::convert::string(local.to_vec().into(), c.ty.collation),
+        None => c[0].clone(),
+    }
 }
 
 fn number_part(c: &Call, ends: &[u8]) -> Value {

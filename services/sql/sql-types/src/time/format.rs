@@ -136,7 +136,13 @@ pub(crate) fn scan(pattern: &str, text: &[u8]) -> Option<Parsed> {
         }
     }
     let has_garbage = !scanner.rest.trim_ascii().is_empty();
-    Some(Parsed { value: scanner.finish()?, has_time: true, has_garbage, utc: None })
+    Some(Parsed {
+        value: scanner.finish()?,
+        has_time: true,
+        has_garbage,
+        has_bad_offset: false,
+        utc: None,
+    })
 }
 
 #[derive(Default)]

@@ -10,6 +10,8 @@ pub(crate) struct Parsed {
     pub value: DateTime,
     pub has_time: bool,
     pub has_garbage: bool,
+    /// Whether a sign follows the time, but no offset that MySQL accepts: `+0200`, `+02` or `-00:00`.
+    pub has_bad_offset: bool,
     /// The time in UTC if the text has an offset. In the repeated hour, `value` does not tell it.
     pub utc: Option<DateTime>,
 }
@@ -61,7 +63,18 @@ pub(crate) fn datetime(text: &[u8], zone: &TimeZone) -> Option<Parsed> {
     // A fraction that rounds up beyond the calendar is lost.
     let overflows = micros == SECOND && fields == [9999, 12, 31, 23, 59, 59];
     let has_garbage = overflows || (offset.is_none() && !rest.is_empty());
-    Some(Parsed { value, has_time: count > 3, has_garbage, utc })
+    let has_bad_offset = count == 6 && matches!(rest, [b'+' | b'-', ..]) && !is_offset(rest);
+    Some(Parsed { value, has_time: count > 3, has_garbage, has_bad_offset, utc })
+}
+
+/// Returns a date and time such as `2020-01-31T10:00:00+01:00` without its offset, if it has one.
+pub fn without_offset(text: &[u8]) -> Option<&[u8]> {
+    let (local, offset) = text.trim_ascii_end().split_last_chunk::<6>()?;
+    (is_offset(offset) && datetime(text, &TimeZone::default())?.utc.is_some()).then_some(local)
+}
+
+fn is_offset(text: &[u8]) -> bool {
+    matches!(text, [_, _, _, b':', _, _]) && text != b"-00:00" && parse_offset(text).is_some()
 }
 
 /// Reads `YYMMDD`, `YYYYMMDD`, `YYMMDDhhmmss` or `YYYYMMDDhhmmss`.
@@ -84,7 +97,7 @@ pub(crate) fn datetime_from_number(number: &Decimal) -> Option<Parsed> {
     if has_time {
         value = add_fraction(value, micros, number.scale().min(6));
     }
-    Some(Parsed { value, has_time, has_garbage: false, utc: None })
+    Some(Parsed { value, has_time, has_garbage: false, has_bad_offset: false, utc: None })
 }
 
 /// Reads `-1 10:00:00.5`, `10:00`, `100000` or the time of a full date. The result may be beyond
