@@ -35,9 +35,19 @@ fn statements_are_refused_for_a_mysql_replica_only_once_there_is_one() {
 
 #[test]
 fn some_scripts_get_the_recorded_answers_of_mysql() {
-    let [first, rest @ ..] =
-        ["values", "functions", "transactions", "languages", "migrations", "sys"]
-            .map(|name| format!("test_server.py::test_a_script_is_answered_as_by_mysql[{name}]"));
+    let [first, rest @ ..] = [
+        "values",
+        "functions",
+        "transactions",
+        "languages",
+        "migrations",
+        "sys",
+        "skipped_ids",
+        "iso_dates",
+        "json_numbers",
+        "refused_forms",
+    ]
+    .map(|name| format!("test_server.py::test_a_script_is_answered_as_by_mysql[{name}]"));
     succeed(SqlServers::start(1).pytest(&first).args(rest));
 }
 

@@ -5,8 +5,8 @@
 //! a wildcard.
 //!
 //! Earlier releases accepted some grants without storing them, and asked for fewer privileges than
-//! MySQL. Rules keep that meaning, unless their user also has [`STRICT_RULE`], which a user's first
-//! GRANT adds.
+//! MySQL. The rules that they have stored must not lock their users out. So rules keep that meaning,
+//! unless their user also has [`STRICT_RULE`], which a user's first GRANT adds.
 //!
 //! A role is a user too. A session may do what its own user or one of its active roles may do.
 //!

@@ -75,6 +75,6 @@ pub use session::{
 };
 pub use settings::{Enclosing, Settings, Switches};
 pub use stack::with_stack;
-pub use statement::{Pattern, Plan, Statement, evaluate, parse};
+pub use statement::{Pattern, Plan, Statement, evaluate, parse, parse_in};
 pub use values::variable_content;
 pub use write::{ChangedRows, OnDuplicate, RowFinder, StoredRow, TableWriter, UnusedIds};

@@ -214,7 +214,7 @@ impl Extraction {
         self.saved.select_db(&self.from.database).map_err(unreadable)
     }
 
-    /// Has the cluster accept the saved definitions that would stop a MySQL replica.
+    /// Has the cluster accept saved definitions that MySQL would refuse.
     fn announce(&mut self) -> Result<(), Failed> {
         match self.live.run(RESTORING) {
             // A user who may not set it gets an error for each of them.

@@ -113,7 +113,7 @@ async fn run(
             }
             (shown, result, false)
         }
-        Request::Text(text) => match syntax::parse(text, cx.mode) {
+        Request::Text(text) => match syntax::parse_in(text, cx.mode, session.grammar()) {
             Ok(statement) => {
                 session.engine().statistics.parses.add(1);
                 let shown = begin(session, &statement, counter(&statement, text), text);

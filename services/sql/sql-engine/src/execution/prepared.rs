@@ -27,9 +27,10 @@ pub async fn prepare(session: &mut Session, text: &[u8]) -> Result<(Prepared, Ve
     let tokens = tokenize(text, cx.mode)?;
     let marks = tokens.iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
     let placeholders: Vec<_> = marks.map(byte_range).collect();
-    let statement = syntax::parse(text, cx.mode).or_else(|error| {
+    let parse = |text: &[u8]| syntax::parse_in(text, cx.mode, session.grammar());
+    let statement = parse(text).or_else(|error| {
         let blanks = vec![Value::from(""); placeholders.len()];
-        match syntax::parse(&substitute(text, &placeholders, &blanks, &cx), cx.mode) {
+        match parse(&substitute(text, &placeholders, &blanks, &cx)) {
             Ok(Statement::Query(_)) | Err(_) => Err(error),
             other => other,
         }

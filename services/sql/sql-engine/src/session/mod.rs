@@ -48,6 +48,7 @@ use crate::variables::Variables;
 use kit::Caller;
 use kit::resources::Client;
 use sql_query::schema::{Authors, Statistics, TableName};
+use sql_query::syntax::Grammar;
 use sql_query::{Plan, Statement};
 use sql_types::{Context, Error, Result, Value};
 use std::collections::BTreeSet;
@@ -407,6 +408,14 @@ impl Session {
     /// Whether it repeats what was defined elsewhere, for a restore, an import or a replica.
     pub fn repeats_definitions(&self) -> bool {
         self.variables.is_restoring || self.replay.is_replicated() || self.access.caller().is_none()
+    }
+
+    /// The grammar of the statements that it is given now. Those of a restore, an import or a stored
+    /// program were written earlier.
+    pub(crate) fn grammar(&self) -> Grammar {
+        let is_stored =
+            self.variables.is_restoring || self.replay.copies_rows || self.programs.is_running();
+        if is_stored { Grammar::Stored } else { Grammar::MySql }
     }
 
     /// The authors of a view or a program that it defines now.

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use sql_query::syntax::{
-    Token, TokenWithSpan, byte_range, is_reserved, string_bytes, syntax_error,
+    Grammar, Token, TokenWithSpan, byte_range, check_expression, check_query, is_reserved,
+    string_bytes, syntax_error,
 };
-use sql_types::{Error, Result, Value};
+use sql_types::{Error, Result, SqlMode, Value};
 
 /// The longest name of a database, table, column, index or constraint, in characters.
 pub const NAME_MAX: usize = 64;
@@ -30,11 +31,32 @@ pub struct Cursor<'a> {
     source: &'a [u8],
     tokens: &'a [TokenWithSpan],
     at: usize,
+    /// The mode of a client's new statement. Its queries and expressions are kept as text and later
+    /// read like stored ones, so they are checked here.
+    new_in: Option<SqlMode>,
 }
 
 impl<'a> Cursor<'a> {
     pub fn new(source: &'a [u8], tokens: &'a [TokenWithSpan]) -> Cursor<'a> {
-        Cursor { source, tokens, at: 0 }
+        Cursor { source, tokens, at: 0, new_in: None }
+    }
+
+    pub(crate) fn with_grammar(self, grammar: Grammar, mode: SqlMode) -> Cursor<'a> {
+        Cursor { new_in: (grammar == Grammar::MySql).then_some(mode), ..self }
+    }
+
+    pub(crate) fn grammar(&self) -> Grammar {
+        if self.new_in.is_some() { Grammar::MySql } else { Grammar::Stored }
+    }
+
+    /// Returns the text of a query, unless it has a form that its statement's grammar lacks.
+    pub(crate) fn checked_query(&self, text: Vec<u8>) -> Result<Vec<u8>> {
+        self.new_in.map_or(Ok(()), |mode| check_query(&text, mode)).map(|()| text)
+    }
+
+    /// The same for an expression.
+    pub(crate) fn checked_expression(&self, text: Vec<u8>) -> Result<Vec<u8>> {
+        self.new_in.map_or(Ok(()), |mode| check_expression(&text, mode)).map(|()| text)
     }
 
     pub fn is_done(&self) -> bool {
@@ -277,6 +299,12 @@ impl<'a> Cursor<'a> {
 
     /// The text of an expression, which ends before a comma or a closing parenthesis.
     pub fn expression(&mut self) -> Result<Vec<u8>> {
+        let text = self.list_item()?;
+        self.checked_expression(text)
+    }
+
+    /// The text of whatever stands before a comma or a closing parenthesis.
+    pub(crate) fn list_item(&mut self) -> Result<Vec<u8>> {
         let (start, mut depth) = (self.at, 0_usize);
         loop {
             match self.peek() {

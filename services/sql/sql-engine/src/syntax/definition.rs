@@ -175,6 +175,7 @@ fn view(cursor: &mut Cursor, existing: ExistingView) -> Result<Definition> {
     let options = ["WITH CHECK OPTION", "WITH CASCADED CHECK OPTION"];
     let checked = options.into_iter().find_map(|option| cursor.rest_before(option));
     let (checks_writes, query) = (checked.is_some(), checked.unwrap_or_else(|| cursor.rest()));
+    let query = cursor.checked_query(query)?;
     let view = CreateView {
         name,
         existing,

@@ -23,7 +23,7 @@ use account::Account;
 use cursor::{Cursor, Name};
 use definition::Definition;
 use program::conditions;
-use sql_query::syntax::{Token, tokenize};
+use sql_query::syntax::{Grammar, Token, tokenize};
 use sql_types::{Error, Result, SqlMode};
 
 /// One statement.
@@ -108,9 +108,14 @@ pub(crate) fn trim(text: &[u8]) -> &[u8] {
     &text[..text.len() - text.iter().rev().take_while(is_filler).count()]
 }
 
-/// Parses one statement.
+/// Parses one statement that is stored or replicated, or has been accepted before.
 pub fn parse(text: &[u8], mode: SqlMode) -> Result<Statement> {
-    let query = || Ok(Statement::Query(Box::new(sql_query::parse(text, mode)?)));
+    parse_in(text, mode, Grammar::Stored)
+}
+
+/// Parses one statement.
+pub fn parse_in(text: &[u8], mode: SqlMode, grammar: Grammar) -> Result<Statement> {
+    let query = || Ok(Statement::Query(Box::new(sql_query::parse_in(text, mode, grammar)?)));
     let start = text.trim_ascii_start();
     if start.is_empty() {
         return Err(Error::new(1065, "Query was empty"));
@@ -121,7 +126,7 @@ pub fn parse(text: &[u8], mode: SqlMode) -> Result<Statement> {
         return query();
     }
     let tokens = tokenize(text, mode)?;
-    let mut cursor = Cursor::new(text, &tokens);
+    let mut cursor = Cursor::new(text, &tokens).with_grammar(grammar, mode);
     if cursor.is_done() || definition::drops_nothing(&cursor) {
         return Ok(Statement::Nothing);
     }

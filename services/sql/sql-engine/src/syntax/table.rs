@@ -60,7 +60,8 @@ pub(crate) fn create(cursor: &mut Cursor, mode: SqlMode, temporary: bool) -> Res
         None => OnDuplicate::Fail,
     };
     if cursor.take("AS") || sees_query(cursor) {
-        table.query = Some((cursor.rest(), on_duplicate));
+        let query = cursor.rest();
+        table.query = Some((cursor.checked_query(query)?, on_duplicate));
     }
     Ok(table)
 }

@@ -31,7 +31,7 @@ pub struct Variables {
     pub logs_changes: bool,
     /// `underpin_keep_generated`, with which a restore gives stored generated columns their values.
     pub(crate) keeps_generated: bool,
-    /// `underpin_restoring`, with which a restore logs definitions that MySQL would refuse.
+    /// `underpin_restoring`, with which a restore makes definitions that MySQL would refuse.
     pub is_restoring: bool,
     /// `underpin_authors`, with which a restore gives views and programs their saved authors.
     pub authors: Authors,

@@ -28,6 +28,7 @@ use crate::schema::Table;
 use crate::session::{Environment, Outcome, ResultColumn, RowSink, Session};
 use crate::settings::Enclosing;
 use crate::stack::with_stack;
+use crate::syntax::Grammar;
 use crate::syntax::statement::{
     Body, Explain, IntoTarget, Syntax, parse_expression, parse_statement,
 };
@@ -38,9 +39,14 @@ pub use template::Pattern;
 const LARGE_ROW_BYTES: usize = 64 << 10;
 const SLOT_BYTES: usize = 256;
 
-/// Parses a query, INSERT, REPLACE, UPDATE, DELETE or DO, or the EXPLAIN of one.
+/// The same as [`parse_in`] for a text that is stored or generated, or has been checked.
 pub fn parse(sql: &[u8], mode: SqlMode) -> Result<Statement> {
-    parse_statement(sql, mode, &[]).map(|syntax| Statement(syntax, None, Role::Whole))
+    parse_in(sql, mode, Grammar::Stored)
+}
+
+/// Parses a query, INSERT, REPLACE, UPDATE, DELETE or DO, or the EXPLAIN of one.
+pub fn parse_in(sql: &[u8], mode: SqlMode, grammar: Grammar) -> Result<Statement> {
+    parse_statement(sql, (mode, grammar), &[]).map(|syntax| Statement(syntax, None, Role::Whole))
 }
 
 /// Evaluates one expression, which may contain subqueries.

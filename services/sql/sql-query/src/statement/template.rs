@@ -7,8 +7,8 @@
 use sql_types::{Result, SqlMode};
 
 use super::{Role, Statement};
-use crate::syntax::Outline;
 use crate::syntax::statement::parse_statement;
+use crate::syntax::{Grammar, Outline};
 
 /// Says which texts of the same key a template stands for.
 pub struct Pattern {
@@ -35,7 +35,7 @@ impl Statement {
     /// Parses a text into a template. That is planned and run with the values of an outline that it
     /// stands for. Returns `None` if the text has a `?`.
     pub fn template(outline: &Outline, mode: SqlMode) -> Result<Option<(Statement, Pattern)>> {
-        let mut syntax = parse_statement(outline.text, mode, &outline.places)?;
+        let mut syntax = parse_statement(outline.text, (mode, Grammar::MySql), &outline.places)?;
         let found = &mut syntax.found;
         found.is_template = true;
         let fixed = found.literals.iter().enumerate().filter(|(_, (_, varies))| !varies);

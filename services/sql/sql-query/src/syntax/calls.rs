@@ -70,10 +70,10 @@ pub(super) fn call(parser: &mut Parser, mut path: Path) -> Result<Expr> {
             parser.expect("FROM")?;
             Ok(Expr::call("extract", vec![unit, expression(parser)?]))
         },
-        "timestampadd" => |parser| after_keyword("timestampadd", unit(parser)?, parser),
-        "timestampdiff" => |parser| after_keyword("timestampdiff", unit(parser)?, parser),
+        "timestampadd" => |parser| after_keyword("timestampadd", plain_unit(parser)?, parser),
+        "timestampdiff" => |parser| after_keyword("timestampdiff", plain_unit(parser)?, parser),
         "get_format" => {
-            |parser| after_keyword("get_format", &parser.word()?.to_ascii_uppercase(), parser)
+            |parser| after_keyword("get_format", &parser.lone_name()?.to_ascii_uppercase(), parser)
         }
         "position" => |parser| {
             let needle = above(parser, Level::Predicate)?;
@@ -93,8 +93,15 @@ pub(super) fn unit(parser: &mut Parser) -> Result<&'static str> {
     let upper = bare_word(parser.peek()).unwrap_or_default().to_ascii_uppercase();
     let name = upper.strip_prefix("SQL_TSI_").unwrap_or(&upper);
     let unit = UNITS.into_iter().find(|unit| *unit == name).ok_or_else(|| parser.error())?;
+    parser.outdated(parser.start(), unit != upper && unit.contains('_'))?;
     parser.advance();
     Ok(unit)
+}
+
+/// Parses a unit that has only one part.
+fn plain_unit(parser: &mut Parser) -> Result<&'static str> {
+    let (start, unit) = (parser.start(), unit(parser)?);
+    parser.outdated(start, unit.contains('_')).map(|()| unit)
 }
 
 /// Parses what follows MATCH.
@@ -125,7 +132,7 @@ pub(super) fn window(parser: &mut Parser) -> Result<Window> {
     parser.in_parentheses(|parser| {
         let has_base = matches!(parser.peek(), Token::Word(_))
             && !parser.sees_any(&["PARTITION", "ORDER", "ROWS", "RANGE", "GROUPS"]);
-        let base = has_base.then(|| parser.word()).transpose()?;
+        let base = has_base.then(|| parser.lone_name()).transpose()?;
         let partition = parser.after("PARTITION BY", |it| it.list(expression))?.unwrap_or_default();
         Ok(Window { base, partition, order: order_by(parser)?, frame: frame(parser)? })
     })
@@ -163,7 +170,11 @@ fn bound(parser: &mut Parser) -> Result<Bound> {
     } else if parser.sees_string() {
         return Err(parser.error());
     }
-    let distance = if parser.take("UNBOUNDED") { None } else { Some(expression(parser)?) };
+    let distance = match parser.sees("INTERVAL") {
+        true => Some(expression(parser)?),
+        false if parser.take("UNBOUNDED") => None,
+        false => Some(parser.one_token(expression)?),
+    };
     if parser.take("PRECEDING") {
         return Ok(Bound::Preceding(distance));
     }
@@ -178,12 +189,17 @@ fn ordinary(parser: &mut Parser, name: String) -> Result<Expr> {
     {
         return Err(Error::unsupported("FROM LAST"));
     }
+    let skips_nulls = ["lag", "lead", "first_value", "last_value", "nth_value"];
+    parser.outdated(
+        parser.start(),
+        parser.sees("RESPECT NULLS") && !skips_nulls.contains(&&*call.name),
+    )?;
     if parser.take_any(&["RESPECT NULLS", "IGNORE NULLS"]) == Some("IGNORE NULLS") {
         return Err(Error::unsupported("IGNORE NULLS"));
     }
     call.over = parser.after("OVER", |parser| match parser.peek() {
         Token::LParen => Ok(Box::new(Over::Window(window(parser)?))),
-        _ => Ok(Box::new(Over::Named(parser.word()?))),
+        _ => Ok(Box::new(Over::Named(parser.lone_name()?))),
     })?;
     Ok(Expr::Call(call))
 }
@@ -201,7 +217,10 @@ fn arguments(parser: &mut Parser, call: &mut Call) -> Result<()> {
     }
     if call.name == "group_concat" {
         call.order = order_by(parser)?;
-        call.separator = parser.after("SEPARATOR", Parser::literal)?;
+        call.separator = parser.after("SEPARATOR", |parser| {
+            parser.outdated(parser.start(), matches!(parser.peek(), Token::Number(_)))?;
+            parser.literal()
+        })?;
     }
     Ok(())
 }
@@ -257,6 +276,7 @@ fn characters(parser: &mut Parser) -> Result<Expr> {
 
 fn substring(parser: &mut Parser) -> Result<Expr> {
     let mut args = parser.list(expression)?;
+    parser.outdated(parser.start(), args.len() == 2 && parser.sees("FOR"))?;
     for (keyword, position) in [("FROM", 1), ("FOR", 2)] {
         if args.len() == position {
             args.extend(parser.after(keyword, expression)?);
@@ -314,13 +334,24 @@ fn cast_type(parser: &mut Parser) -> Result<CastType> {
     ];
     let name = parser.take_any(&CAST_TYPES).or_else(|| parser.choose(&synonyms));
     let mut target = CastType { name: name.ok_or_else(|| parser.error())?, ..CastType::default() };
-    parser.take_any(&["INTEGER", "INT", "PRECISION"]);
+    let start = parser.start();
+    let suffix = parser.take_any(&["INTEGER", "INT", "PRECISION"]);
     if parser.take_token(&Token::LParen) {
         target.length = Some(size(parser)?);
         target.scale = parser.take_token(&Token::Comma).then(|| size(parser)).transpose()?;
         parser.expect_token(&Token::RParen)?;
     }
     target.charset = charset(parser)?;
+    let is_one_of = |names: &[&str]| names.contains(&target.name);
+    let is_outdated = match suffix {
+        Some("PRECISION") => target.name != "DOUBLE",
+        Some(_) => !is_one_of(&["SIGNED", "UNSIGNED"]),
+        None => false,
+    } || target.length.is_some()
+        && is_one_of(&["DATE", "DOUBLE", "JSON", "REAL", "SIGNED", "UNSIGNED", "YEAR"])
+        || target.scale.is_some() && !is_one_of(&["DEC", "DECIMAL"])
+        || target.charset.is_some() && target.name != "CHAR";
+    parser.outdated(start, is_outdated)?;
     if target.name == "CHAR" && parser.take("BINARY") {
         return Err(Error::unsupported("CAST AS CHAR BINARY; use COLLATE"));
     } else if parser.take("ARRAY") {

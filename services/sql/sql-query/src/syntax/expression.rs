@@ -70,6 +70,8 @@ pub(super) fn above(parser: &mut Parser, level: Level) -> Result<Expr> {
     if parser.counts.expressions > DEPTH_MAX {
         return Err(too_deep("levels in an expression", DEPTH_MAX));
     }
+    let is_loose_not = parser.sees("NOT") && !parser.mode.has(SqlMode::HIGH_NOT_PRECEDENCE);
+    parser.outdated(parser.start(), level > Level::Not && is_loose_not)?;
     let siblings = std::mem::take(&mut parser.counts.height);
     parser.counts.expressions += 1;
     let expr = with_stack(|| prefix(parser).and_then(|first| operators(parser, first, level)));
@@ -80,6 +82,8 @@ pub(super) fn above(parser: &mut Parser, level: Level) -> Result<Expr> {
 
 /// Parses the operators that follow `left` and bind tighter than `above`.
 fn operators(parser: &mut Parser, mut left: Expr, above: Level) -> Result<Expr> {
+    // In MySQL, a test is no operand of an operator that binds tighter than this.
+    let mut tightest = Level::Collate;
     loop {
         parser.counts.height += 1;
         if parser.counts.height > DEPTH_MAX {
@@ -87,6 +91,17 @@ fn operators(parser: &mut Parser, mut left: Expr, above: Level) -> Result<Expr> 
         }
         match peek_operator(parser) {
             Some((name, level)) if level > above => {
+                let is_column =
+                    matches!(left, Expr::Column(_)) && parser.sql[parser.end - 1] != b')';
+                let lacks_column = matches!(name, "->" | "->>") && !is_column;
+                parser.outdated(parser.start(), level > tightest || lacks_column)?;
+                tightest = match level {
+                    _ if name == "is" && !parser.sees_any(&["IS NULL", "IS NOT NULL"]) => {
+                        Level::Not
+                    }
+                    Level::Comparison | Level::Predicate => Level::Comparison,
+                    _ => Level::Collate,
+                };
                 parser.advance();
                 left = infix(parser, left, name, level)?;
             }
@@ -154,13 +169,18 @@ fn infix(parser: &mut Parser, left: Expr, name: &'static str, level: Level) -> R
             vec![left, low, parser.operand(|parser| above(parser, Level::Comparison))?]
         }
         "like" => {
-            let mut operands = vec![left, above(parser, level)?];
-            operands.extend(parser.after("ESCAPE", |parser| above(parser, level))?);
+            let mut operands = vec![left, pattern(parser)?];
+            operands.extend(parser.after("ESCAPE", pattern)?);
             operands
         }
         "member of" => {
             parser.take("OF");
+            parser.outdated(parser.start(), *parser.peek() != Token::LParen)?;
             vec![left, above(parser, Level::Collate)?]
+        }
+        "->" | "->>" => {
+            parser.outdated(parser.start(), !parser.sees_string())?;
+            vec![left, above(parser, level)?]
         }
         "sounds like" => {
             parser.advance();
@@ -172,6 +192,7 @@ fn infix(parser: &mut Parser, left: Expr, name: &'static str, level: Level) -> R
             && *parser.peek_at(1) == Token::LParen
             && let Some(word) = parser.take_any(&["ANY", "SOME", "ALL"]) =>
         {
+            parser.outdated(parser.start(), name == "<=>")?;
             return Ok(quantified(left, name, word == "ALL", subquery(parser)?));
         }
         _ if matches!(level, Level::Comparison | Level::Sum) => {
@@ -180,6 +201,16 @@ fn infix(parser: &mut Parser, left: Expr, name: &'static str, level: Level) -> R
         _ => vec![left, above(parser, level)?],
     };
     Ok(Expr::call(name, operands))
+}
+
+/// Parses the pattern of LIKE, which in MySQL has no arithmetic outside of parentheses.
+fn pattern(parser: &mut Parser) -> Result<Expr> {
+    let first = above(parser, Level::BitXor)?;
+    if peek_operator(parser).is_none_or(|(_, level)| level <= Level::Predicate) {
+        return Ok(first);
+    }
+    parser.outdated(parser.start(), true)?;
+    operators(parser, first, Level::Predicate)
 }
 
 fn quantified(left: Expr, operator: &'static str, all: bool, query: Box<Query>) -> Expr {
@@ -294,7 +325,10 @@ fn bare_word(parser: &mut Parser, word: &str) -> Result<Expr> {
         },
         "interval" => interval,
         "match" => calls::search,
-        "row" if opens => parenthesized,
+        "row" if opens => |parser| {
+            let (start, row) = (parser.start(), parenthesized(parser)?);
+            parser.outdated(start, !matches!(row, Expr::Row(_))).map(|()| row)
+        },
         "default" if !opens => |_| Ok(Expr::Default),
         "date" if has_text => |parser| temporal(parser, "date"),
         "time" if has_text => |parser| temporal(parser, "time"),
@@ -307,6 +341,8 @@ fn bare_word(parser: &mut Parser, word: &str) -> Result<Expr> {
             && Charset::from_name(charset).is_ok() =>
         {
             parser.advance();
+            let is_other = matches!(parser.peek(), Token::Number(_) | Token::Word(_));
+            parser.outdated(parser.start(), is_other)?;
             return Ok(Expr::Introduced(Box::new((charset.to_owned(), parser.literal()?))));
         }
         _ if is_reserved(word) && !(opens && calls::is_reserved_function(word)) => {

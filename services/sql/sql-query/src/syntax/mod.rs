@@ -2,9 +2,9 @@
 //!
 //! `lexer` turns a client's bytes into `token`s. `parser` holds the position among them, and
 //! `statement`, `query`, `tables`, `expression` and `calls` descend from there and build the `tree`.
-//! The grammar is that of MySQL 8.4. It also has a few forms that MySQL refuses but earlier releases
-//! accepted, such as `LIMIT ALL` or a reserved word as a table's name, because views and the
-//! expressions of tables are stored as text.
+//! The grammar is that of MySQL 8.4. Definitions are stored as text, so theirs also has the forms that
+//! MySQL refuses but earlier releases accepted, such as `LIMIT ALL` or a reserved word as a table's
+//! name. The parser calls `Parser::outdated` at each of them.
 //!
 //! Every kind of nesting is bounded, so that no statement can overflow the stack.
 
@@ -32,8 +32,18 @@ pub use lexer::{Tokens, VERSION, comment_starts, tokenize, tokens};
 pub use outline::Outline;
 pub use portable::portable;
 pub use reserved::is_reserved;
+pub use statement::{check_expression, check_query};
 pub use token::{Token, TokenWithSpan, Word, byte_range, string_bytes};
 pub use transcode::{ascii_outline, transcode};
+
+/// The forms that a text may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grammar {
+    /// Only those of MySQL, as a client's new statement.
+    MySql,
+    /// Also those of earlier releases, as a stored definition.
+    Stored,
+}
 
 /// How deep parentheses and expressions may nest. Chains of AND or OR count as one level.
 pub(crate) const DEPTH_MAX: usize = 256;

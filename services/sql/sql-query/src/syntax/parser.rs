@@ -17,7 +17,7 @@ use sql_types::{Error, Result, SqlMode};
 use super::statement::IntoTarget;
 use super::token::{Span, Token, TokenWithSpan, Word, bare_word, is_word};
 use super::tree::{Expr, Ident, Literal, Path};
-use super::{DEPTH_MAX, Tokens, is_reserved, syntax_error, tokens, too_deep};
+use super::{DEPTH_MAX, Grammar, Tokens, is_reserved, syntax_error, tokens, too_deep};
 
 /// The longest sequence that decides anything is `database.table.*`.
 const LOOKAHEAD: usize = 5;
@@ -73,6 +73,7 @@ pub(super) struct Counts {
 pub(super) struct Parser<'a> {
     pub sql: &'a [u8],
     pub mode: SqlMode,
+    pub grammar: Grammar,
     pub found: Found,
     pub counts: Counts,
     /// Where the last token that was consumed ends.
@@ -89,13 +90,14 @@ pub(super) struct Parser<'a> {
 pub(super) fn parse_all<T>(
     sql: &[u8],
     skipped: Range<usize>,
-    mode: SqlMode,
+    (mode, grammar): (SqlMode, Grammar),
     parse: impl FnOnce(&mut Parser) -> Result<T>,
 ) -> Result<(T, Found)> {
     let text_bytes = sql.len() - skipped.len();
     let mut parser = Parser {
         sql,
         mode,
+        grammar,
         found: Found::default(),
         counts: Counts::default(),
         end: 0,
@@ -160,6 +162,21 @@ impl Parser<'_> {
     /// Returns a syntax error at the next token.
     pub fn error(&self) -> Error {
         syntax_error(self.sql, self.start())
+    }
+
+    /// Fails if a form that begins at `start` is one that only a stored definition may have.
+    pub fn outdated(&self, start: usize, is_outdated: bool) -> Result<()> {
+        match self.grammar {
+            Grammar::MySql if is_outdated => Err(syntax_error(self.sql, start)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Parses `item`, for which MySQL takes only one token.
+    pub fn one_token<T>(&mut self, item: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let (start, end) = (self.start(), self.ahead.front().map(|token| token.span.end));
+        let item = item(self)?;
+        self.outdated(start, end != Some(self.end)).map(|()| item)
     }
 
     /// Returns whether these keywords come next.
@@ -264,7 +281,13 @@ impl Parser<'_> {
         if self.sees_name() { self.word() } else { Err(self.error()) }
     }
 
-    /// Parses a name where nothing else can stand. It may be a reserved word or a string.
+    /// Parses a name where nothing else can stand, so that a stored definition may have any word.
+    pub fn lone_name(&mut self) -> Result<String> {
+        self.outdated(self.start(), !self.sees_name())?;
+        self.word()
+    }
+
+    /// Parses the name of a collation or the like. It may be a reserved word or a string.
     pub fn word(&mut self) -> Result<String> {
         let start = self.start();
         match self.advance() {
@@ -274,9 +297,21 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a [`word`](Self::word) with its place.
-    pub fn ident(&mut self) -> Result<Ident> {
+    /// Parses a part of a path, with its place. In MySQL, a word is no keyword if it touches a period
+    /// that another word without quotes follows.
+    fn ident(&mut self) -> Result<Ident> {
         let start = self.start();
+        let is_function = *self.peek_at(1) == Token::LParen;
+        if self.grammar == Grammar::MySql && !is_function && !self.sees_name() {
+            let is_letter =
+                |it: &u8| it.is_ascii_alphanumeric() || matches!(it, b'_' | b'$' | 128..);
+            let is_joined = bare_word(self.peek()).is_some_and(|word| {
+                let after = self.sql.get(start + word.len()..).unwrap_or_default();
+                self.sql[..start].ends_with(b".")
+                    || matches!(after, [b'.', it, ..] if is_letter(it))
+            });
+            self.outdated(start, !is_joined)?;
+        }
         Ok(Ident { value: self.word()?, span: self.span_from(start) })
     }
 

@@ -11,19 +11,20 @@ use super::statement::IntoTarget;
 use super::tables::{alias_with_columns, joins};
 use super::token::{Token, USER_VARIABLE, Word, is_word};
 use super::tree::{
-    Cte, Expr, Ident, ItemName, Limit, LockClause, Operand, OrderKey, Query, QueryBody, Select,
-    SelectItem, SetOperator, Waiting, With,
+    Cte, Expr, Factor, Ident, ItemName, Joins, Limit, LockClause, Operand, OrderKey, Query,
+    QueryBody, Select, SelectItem, SetOperator, Waiting, With,
 };
-use super::{hints, too_deep};
+use super::{Grammar, hints, too_deep};
 
 const SET_OPERATORS_MAX: usize = 2000;
 /// More than the longest name of a result column.
 const TYPED_BYTES_MAX: usize = 1024;
 
+/// The last is only for stored definitions. In MySQL it is a name.
 #[rustfmt::skip]
 const SELECT_OPTIONS: [&str; 11] = [
     "ALL", "DISTINCT", "DISTINCTROW", "HIGH_PRIORITY", "STRAIGHT_JOIN", "SQL_SMALL_RESULT",
-    "SQL_BIG_RESULT", "SQL_BUFFER_RESULT", "SQL_CACHE", "SQL_NO_CACHE", "SQL_CALC_FOUND_ROWS",
+    "SQL_BIG_RESULT", "SQL_BUFFER_RESULT", "SQL_NO_CACHE", "SQL_CALC_FOUND_ROWS", "SQL_CACHE",
 ];
 
 pub(super) fn query(parser: &mut Parser) -> Result<Box<Query>> {
@@ -63,7 +64,7 @@ pub(super) fn with(parser: &mut Parser) -> Result<Option<With>> {
     parser.after("WITH", |parser| {
         let recursive = parser.take("RECURSIVE");
         let tables = parser.list(|parser| {
-            let alias = alias_with_columns(parser.word()?, parser)?;
+            let alias = alias_with_columns(parser.lone_name()?, parser)?;
             parser.expect("AS")?;
             let references =
                 parser.counts.references.entry(alias.name.clone()).or_default().clone();
@@ -96,7 +97,9 @@ pub(super) fn order_by(parser: &mut Parser) -> Result<Vec<OrderKey>> {
 
 /// Parses the rows after VALUES.
 pub(super) fn rows(parser: &mut Parser) -> Result<Vec<Vec<Expr>>> {
+    let has_keyword = parser.sees("ROW");
     parser.list(|parser| {
+        parser.outdated(parser.start(), parser.sees("ROW") != has_keyword)?;
         parser.take("ROW");
         parser.group_or_empty(|parser| parser.operand(expression))
     })
@@ -111,15 +114,15 @@ fn as_subquery<T>(parser: &mut Parser, parse: impl FnOnce(&mut Parser) -> T) -> 
 
 fn rest_of_query(parser: &mut Parser, with: Option<With>, first: QueryBody) -> Result<Box<Query>> {
     let body = set_operations(parser, first)?;
-    into(parser)?;
+    late_into(parser)?;
     let order = order_by(parser)?;
-    into(parser)?;
+    late_into(parser)?;
     let mut query = Box::new(Query { with, body, order, limit: limit(parser)?, locks: Vec::new() });
     into(parser)?;
     while let Some(lock) = lock(parser)? {
         query.locks.push(lock);
     }
-    if query.limit.is_none() {
+    if query.limit.is_none() && parser.grammar == Grammar::Stored {
         query.limit = limit(parser)?;
     }
     into(parser).map(|()| query)
@@ -187,13 +190,18 @@ fn select(parser: &mut Parser) -> Result<Box<Select>> {
         }
     }
     let mut select = select_options(parser)?;
-    select.items = parser.list(item)?;
-    select.from = clause(parser, "FROM", |parser| parser.list(joins))?.unwrap_or_default();
+    let first = parser.start();
+    select.items = parser.list(|parser| {
+        parser.outdated(parser.start(), *parser.peek() == Token::Mul && parser.start() > first)?;
+        item(parser)
+    })?;
+    into(parser)?;
+    select.from = parser.after("FROM", from)?.unwrap_or_default();
     select.condition = clause(parser, "WHERE", expression)?;
     (select.group_by, select.rollup) = clause(parser, "GROUP", group_by)?.unwrap_or_default();
     select.having = clause(parser, "HAVING", expression)?;
     let named_window = |parser: &mut Parser| {
-        let name = parser.word()?;
+        let name = parser.lone_name()?;
         parser.expect("AS")?;
         Ok((name, window(parser)?))
     };
@@ -201,9 +209,20 @@ fn select(parser: &mut Parser) -> Result<Box<Select>> {
     Ok(select)
 }
 
+/// Parses what follows FROM. In MySQL, DUAL stands alone there.
+fn from(parser: &mut Parser) -> Result<Vec<Joins>> {
+    let may_be_dual = parser.grammar == Grammar::MySql && *parser.peek_at(1) != Token::Period;
+    if may_be_dual && parser.take("DUAL") {
+        Ok(vec![Factor::Dual.into()])
+    } else {
+        parser.list(joins)
+    }
+}
+
 fn select_options(parser: &mut Parser) -> Result<Box<Select>> {
     let (mut select, mut all) = (Box::<Select>::default(), false);
-    while let Some(option) = parser.take_any(&SELECT_OPTIONS) {
+    let count = SELECT_OPTIONS.len() - usize::from(parser.grammar == Grammar::MySql);
+    while let Some(option) = parser.take_any(&SELECT_OPTIONS[..count]) {
         match option {
             "ALL" => all = true,
             "DISTINCT" | "DISTINCTROW" => select.distinct = true,
@@ -218,18 +237,19 @@ fn select_options(parser: &mut Parser) -> Result<Box<Select>> {
     Ok(select)
 }
 
-/// Parses an optional clause of SELECT. INTO may stand before any of them.
+/// Parses an optional clause of SELECT that comes after FROM.
 fn clause<T>(
     parser: &mut Parser,
     keyword: &str,
     content: impl FnOnce(&mut Parser) -> Result<T>,
 ) -> Result<Option<T>> {
-    into(parser)?;
+    late_into(parser)?;
     parser.after(keyword, |parser| content(parser))
 }
 
 fn item(parser: &mut Parser) -> Result<SelectItem> {
     if (0..3).map(|at| parser.peek_at(at)).eq(&[Token::LParen, Token::Mul, Token::RParen]) {
+        parser.outdated(parser.start(), true)?;
         return parser.in_parentheses(item);
     }
     let is_qualifier = |at| {
@@ -272,25 +292,32 @@ fn group_by(parser: &mut Parser) -> Result<(Vec<Expr>, bool)> {
 fn limit(parser: &mut Parser) -> Result<Option<Limit>> {
     let offset = |parser: &mut Parser| {
         parser.after("OFFSET", |parser| {
-            let offset = expression(parser)?;
+            let offset = row_count(parser)?;
+            parser.outdated(parser.start(), parser.sees_any(&["ROW", "ROWS"]))?;
             parser.take_any(&["ROW", "ROWS"]);
             Ok(offset)
         })
     };
+    parser.outdated(parser.start(), parser.sees_any(&["OFFSET", "LIMIT ALL"]))?;
     let before = offset(parser)?;
     if before.is_some() {
         parser.expect("LIMIT")?;
     } else if parser.take("LIMIT ALL") || !parser.take("LIMIT") {
         return Ok(None);
     }
-    let first = expression(parser)?;
+    let first = row_count(parser)?;
     Ok(Some(if before.is_some() {
         Limit { count: first, offset: before }
     } else if parser.take_token(&Token::Comma) {
-        Limit { count: expression(parser)?, offset: Some(first) }
+        Limit { count: row_count(parser)?, offset: Some(first) }
     } else {
         Limit { count: first, offset: offset(parser)? }
     }))
+}
+
+/// Parses a number of LIMIT or OFFSET.
+pub(super) fn row_count(parser: &mut Parser) -> Result<Expr> {
+    parser.one_token(expression)
 }
 
 fn lock(parser: &mut Parser) -> Result<Option<LockClause>> {
@@ -298,7 +325,11 @@ fn lock(parser: &mut Parser) -> Result<Option<LockClause>> {
         None => return Ok(None),
         Some("FOR UPDATE") => true,
         Some("FOR") => parser.expect("SHARE").map(|()| false)?,
-        Some(_) => parser.expect("IN SHARE MODE").map(|()| false)?,
+        Some(_) => {
+            parser.expect("IN SHARE MODE")?;
+            parser.outdated(parser.start(), parser.sees_any(&["OF", "NOWAIT", "SKIP"]))?;
+            false
+        }
     };
     let table = |parser: &mut Parser| {
         let name = parser.words()?.pop().map(|name| name.value);
@@ -309,6 +340,16 @@ fn lock(parser: &mut Parser) -> Result<Option<LockClause>> {
     let waiting =
         parser.choose(&[("NOWAIT", Waiting::NoWait), ("SKIP LOCKED", Waiting::SkipLocked)]);
     Ok(Some(LockClause { exclusive, tables, waiting: waiting.unwrap_or(Waiting::Wait) }))
+}
+
+/// Parses an INTO that does not follow the select list. In MySQL, only locking clauses follow it.
+fn late_into(parser: &mut Parser) -> Result<()> {
+    if !parser.sees("INTO") {
+        return Ok(());
+    }
+    into(parser)?;
+    let clauses = ["WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT"];
+    parser.outdated(parser.start(), parser.sees_any(&clauses))
 }
 
 /// Parses INTO, if that comes next. It belongs to the statement.

@@ -9,13 +9,13 @@ use sql_types::{Aggregate, Error, Result, SqlMode};
 use super::bulk::BulkRows;
 use super::expression::expression;
 use super::parser::{Found, Parser, parse_all};
-use super::query::{order_by, query, query_after, rows, starts_query, with};
-use super::syntax_error;
+use super::query::{order_by, query, query_after, row_count, rows, starts_query, with};
 use super::tables::{joins, named_table, partitions, skip_star};
 use super::token::Token;
 use super::tree::{
     Expr, Factor, ItemName, Joins, OrderKey, Path, Query, QueryBody, Select, SelectItem, With,
 };
+use super::{Grammar, syntax_error};
 
 /// A parsed statement.
 pub(crate) struct Syntax {
@@ -89,12 +89,12 @@ pub(crate) enum Action {
 /// `literals` are the places of those that may vary, if the statement is to be a template.
 pub(crate) fn parse_statement(
     sql: &[u8],
-    mode: SqlMode,
+    (mode, grammar): (SqlMode, Grammar),
     literals: &[Range<usize>],
 ) -> Result<Syntax> {
     let bulk = BulkRows::find(sql, mode)?;
     let skipped = bulk.as_ref().map_or(0..0, |rows| rows.place.clone());
-    let ((explain, mut body), found) = parse_all(sql, skipped, mode, |parser| {
+    let ((explain, mut body), found) = parse_all(sql, skipped, (mode, grammar), |parser| {
         parser.found.literals = literals.iter().map(|place| (place.clone(), false)).collect();
         Ok((explain(parser)?, body(parser)?))
     })?;
@@ -115,15 +115,32 @@ pub(crate) fn parse_statement(
 
 /// Parses a chunk of [`BulkRows`].
 pub(crate) fn parse_rows(sql: &[u8], mode: SqlMode) -> Result<(Vec<Vec<Expr>>, Charge)> {
-    parse_all(sql, 0..0, mode, rows).map(|(rows, found)| (rows, found.charge.unwrap_or_default()))
+    let (rows, found) = parse_all(sql, 0..0, (mode, Grammar::Stored), rows)?;
+    Ok((rows, found.charge.unwrap_or_default()))
 }
 
 pub(crate) fn parse_query(sql: &[u8], mode: SqlMode) -> Result<Box<Query>> {
-    Ok(parse_all(sql, 0..0, mode, query)?.0)
+    Ok(parse_all(sql, 0..0, (mode, Grammar::Stored), query)?.0)
 }
 
 pub(crate) fn parse_expression(sql: &[u8], mode: SqlMode) -> Result<Expr> {
-    Ok(parse_all(sql, 0..0, mode, expression)?.0)
+    Ok(parse_all(sql, 0..0, (mode, Grammar::Stored), expression)?.0)
+}
+
+/// Fails if a new query, which is going to be read as a stored one, has a form that MySQL refuses.
+/// Its other faults are left to whoever reads it.
+pub fn check_query(sql: &[u8], mode: SqlMode) -> Result<()> {
+    check(sql, mode, query)
+}
+
+/// The same for an expression.
+pub fn check_expression(sql: &[u8], mode: SqlMode) -> Result<()> {
+    check(sql, mode, expression)
+}
+
+fn check<T>(sql: &[u8], mode: SqlMode, parse: fn(&mut Parser) -> Result<T>) -> Result<()> {
+    let parse = |grammar| parse_all(sql, 0..0, (mode, grammar), parse).map(drop);
+    parse(Grammar::MySql).or_else(|error| parse(Grammar::Stored).map_or(Ok(()), |()| Err(error)))
 }
 
 fn explain(parser: &mut Parser) -> Result<Option<Explain>> {
@@ -165,7 +182,7 @@ fn value_without_alias(parser: &mut Parser) -> Result<Expr> {
     let start = parser.start();
     let (value, span) = (expression(parser)?, parser.span_from(start));
     if parser.take("AS") || parser.sees_name() {
-        parser.word()?;
+        if parser.sees_string() { parser.word() } else { parser.lone_name() }?;
     }
     if !needs_rows(&value) {
         return Ok(value);
@@ -204,6 +221,7 @@ fn needs_rows(value: &Expr) -> bool {
 }
 
 fn insert(parser: &mut Parser, replace: bool) -> Result<Insert> {
+    parser.outdated(parser.start(), replace && parser.sees("HIGH_PRIORITY"))?;
     parser.take_any(&["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"]);
     let ignore = !replace && parser.take("IGNORE");
     parser.take("INTO");
@@ -217,14 +235,16 @@ fn insert(parser: &mut Parser, replace: bool) -> Result<Insert> {
         let (names, values) = parser.list(assignment)?.into_iter().unzip();
         columns = Some(names);
         InsertSource::Rows(vec![values])
-    } else if parser.take_any(&["VALUES", "VALUE"]).is_some() {
+    } else if let Some(word) = parser.take_any(&["VALUES", "VALUE"]) {
+        parser.outdated(parser.start(), word == "VALUE" && parser.sees("ROW"))?;
         InsertSource::Rows(rows(parser)?)
     } else {
         InsertSource::Query(query(parser)?)
     };
     let mut alias = None;
     if !replace && matches!(source, InsertSource::Rows(_)) && parser.take("AS") {
-        let (name, is_listed) = (parser.word()?, *parser.peek() == Token::LParen);
+        let (name, is_listed) = (parser.lone_name()?, *parser.peek() == Token::LParen);
+        parser.outdated(parser.start(), is_listed && *parser.peek_at(1) == Token::RParen)?;
         alias = Some((name, if is_listed { parser.group_or_empty(Parser::name)? } else { vec![] }));
     }
     let mut updates = Vec::new();
@@ -252,7 +272,7 @@ fn change(parser: &mut Parser, with: Option<With>, update: bool) -> Result<Chang
     let condition = parser.after("WHERE", expression)?;
     let (mut order, mut limit) = (Vec::new(), None);
     if !matches!(&action, Action::Delete(targets) if !targets.is_empty()) {
-        (order, limit) = (order_by(parser)?, parser.after("LIMIT", expression)?);
+        (order, limit) = (order_by(parser)?, parser.after("LIMIT", row_count)?);
     }
     Ok(Change { with, ignore, from, action, condition, order, limit })
 }
@@ -262,7 +282,9 @@ fn delete_tables(parser: &mut Parser) -> Result<(Vec<Path>, Vec<Joins>)> {
     let has_from = parser.take("FROM");
     let first = if has_from && !parser.sees("WHERE") { parser.words()? } else { parser.path()? };
     if !skip_star(parser) && has_from && *parser.peek() != Token::Comma && !parser.sees("USING") {
-        let mut table = named_table(parser, first)?;
+        let (start, mut table) = (parser.start(), named_table(parser, first)?);
+        let has_late_alias = !table.partitions.is_empty() && table.alias.is_some();
+        parser.outdated(start, has_late_alias || !table.hints.is_empty())?;
         // Only here does PARTITION follow the alias.
         if table.partitions.is_empty() {
             table.partitions = partitions(parser)?;

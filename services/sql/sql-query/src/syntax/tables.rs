@@ -7,11 +7,11 @@ use super::expression::expression;
 use super::parser::Parser;
 use super::query::{continue_subquery, continues_query, starts_query, subquery};
 use super::token::Token;
-use super::too_deep;
 use super::tree::{
     Alias, ColumnType, Factor, Fallback, HintKind, IndexHint, Join, JoinCondition, JoinKind, Joins,
     JsonColumn, JsonRows, JsonValueColumn, Literal, NamedTable, Path,
 };
+use super::{Grammar, too_deep};
 use crate::stack::with_stack;
 
 /// Joins can nest without parentheses, so their number bounds the depth of the tree.
@@ -63,7 +63,10 @@ pub(super) fn named_table(parser: &mut Parser, path: Path) -> Result<NamedTable>
     while let Some(kind) = parser.choose(&kinds) {
         parser.take_any(&["INDEX", "KEY"]).ok_or_else(|| parser.error())?;
         parser.take_any(&["FOR JOIN", "FOR ORDER BY", "FOR GROUP BY"]);
-        hints.push(IndexHint { kind, indexes: parser.group_or_empty(Parser::word)? });
+        let index = |it: &mut Parser| if it.sees("PRIMARY") { it.word() } else { it.lone_name() };
+        let (start, indexes) = (parser.start(), parser.group_or_empty(index)?);
+        parser.outdated(start, indexes.is_empty() && !matches!(kind, HintKind::Use))?;
+        hints.push(IndexHint { kind, indexes });
     }
     Ok(NamedTable { path, partitions, alias, hints })
 }
@@ -77,8 +80,9 @@ pub(super) fn partitions(parser: &mut Parser) -> Result<Vec<String>> {
 pub(super) fn alias_with_columns(name: String, parser: &mut Parser) -> Result<Alias> {
     // A type after a name has no effect.
     let column = |parser: &mut Parser| {
-        let name = parser.word()?;
+        let name = parser.lone_name()?;
         if matches!(parser.peek(), Token::Word(_)) {
+            parser.outdated(parser.start(), true)?;
             column_type(parser)?;
         }
         Ok(name)
@@ -136,7 +140,7 @@ fn count_join(parser: &mut Parser) -> Result<()> {
 
 fn join_condition(parser: &mut Parser) -> Result<Option<JoinCondition>> {
     if parser.take("USING") {
-        return Ok(Some(JoinCondition::Using(parser.group(Parser::word)?)));
+        return Ok(Some(JoinCondition::Using(parser.group(Parser::lone_name)?)));
     } else if parser.sees("ON DUPLICATE KEY") {
         return Ok(None);
     }
@@ -158,7 +162,9 @@ fn factor(parser: &mut Parser) -> Result<Factor> {
         })?
     } else if parser.take_token(&Token::LBrace) {
         return outer_join_escape(parser);
-    } else if *parser.peek_at(1) != Token::Period && parser.take("DUAL") {
+    } else if *parser.peek_at(1) != Token::Period && parser.sees("DUAL") {
+        parser.outdated(parser.start(), true)?;
+        parser.advance();
         return alias(parser).map(|_| Factor::Dual);
     } else if parser.sees_any(&["INTO", "WHERE", "HAVING", "LIMIT", "TABLE"]) {
         return Err(parser.error());
@@ -176,7 +182,11 @@ fn with_alias(parser: &mut Parser, mut factor: Factor) -> Result<Factor> {
             *place = alias(parser)?.map(|name| alias_with_columns(name, parser)).transpose()?;
         }
         Factor::Table(NamedTable { alias: place @ None, .. })
-        | Factor::JsonTable { alias: place @ None, .. } => *place = alias(parser)?,
+            if parser.grammar == Grammar::Stored =>
+        {
+            *place = alias(parser)?;
+        }
+        Factor::JsonTable { alias: place @ None, .. } => *place = alias(parser)?,
         _ => {}
     }
     Ok(factor)
@@ -200,10 +210,11 @@ fn nested(parser: &mut Parser) -> Result<Factor> {
         count_join(parser)?;
         let next = joins(parser)?;
         let cross = |table| Join { kind: JoinKind::Inner, table, condition: JoinCondition::None };
-        // A comma binds weaker than a join, which matters only for these. The others have always
-        // seen the tables before the comma, and stored views may rely on that.
+        // A comma binds weaker than a join. In a stored definition, the ON of an inner or a left join
+        // may still name the tables before the comma.
         let needs_nesting = |join: &Join| {
-            join.kind == JoinKind::Right
+            parser.grammar == Grammar::MySql
+                || join.kind == JoinKind::Right
                 || matches!(join.condition, JoinCondition::Using(_) | JoinCondition::Natural(_))
         };
         if next.joins.iter().any(needs_nesting) {
@@ -240,7 +251,7 @@ fn json_column(parser: &mut Parser) -> Result<JsonColumn> {
     if parser.take("NESTED PATH") || (has_path && parser.take("NESTED")) {
         return json_rows(parser).map(JsonColumn::Nested);
     }
-    let name = parser.word()?;
+    let name = parser.lone_name()?;
     if parser.take("FOR") {
         return parser.expect("ORDINALITY").map(|()| JsonColumn::Ordinality(name));
     }

@@ -8,6 +8,7 @@ use sql_store::{Isolation, Store, Transaction};
 use sql_types::{Context, Error, Result, SqlMode, TimeZone, Type, Value, Warning};
 use underpin_sql_query::schema::{Statistics, Table, TableName};
 use underpin_sql_query::statistics::Effort;
+use underpin_sql_query::syntax::Grammar;
 use underpin_sql_query::{
     Environment, Outcome, Privilege, Relation, ResultColumn, Session, Settings, TableWriter,
     VariableScope,
@@ -134,7 +135,7 @@ impl Connection {
     ) -> Result<Answer> {
         let mut cx = Context::new(1_700_000_000_000_000, 1);
         (cx.mode, cx.zone) = (self.mode, self.zone.clone());
-        let plan = underpin_sql_query::parse(sql.as_bytes(), cx.mode)?.plan(
+        let plan = underpin_sql_query::parse_in(sql.as_bytes(), cx.mode, Grammar::MySql)?.plan(
             &mut self.state,
             &cx,
             parameters,

@@ -86,7 +86,9 @@ async fn forms_that_earlier_releases_accepted_keep_their_meaning() {
         ("SELECT (*) FROM b WHERE id = 1 + NOT 0 LIMIT ALL", "2"),
         ("WITH rank (n INT) AS (SELECT 1) SELECT SQL_CACHE n FROM rank", "1"),
     ] {
-        assert_eq!(c.ok(sql).await, expected, "{sql}");
+        assert!(matches!(c.code(sql).await, 1054 | 1064), "{sql}");
+        c.ok(&format!("CREATE VIEW v (n) AS {sql}")).await;
+        assert_eq!(c.ok("TABLE v").await, expected, "{sql}");
     }
 }
 

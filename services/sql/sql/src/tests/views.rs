@@ -102,3 +102,38 @@ async fn a_new_definition_refuses_a_literal_that_latin1_cannot_hold() {
         assert_eq!(run(session, statement).await.unwrap_err().code, 1267, "{statement}");
     }
 }
+
+/// A restore stores these definitions as an earlier release did.
+#[tokio::test(start_paused = true)]
+async fn only_stored_definitions_have_the_forms_that_mysql_refuses() {
+    let cluster = Cluster::new(1);
+    let engine = engine(&cluster, 1);
+    session(&engine).await;
+    let session = &mut super::definers::login(&engine, "default").await;
+    for definition in [
+        "CREATE TABLE `rank` (n INT, g INT AS (n + NOT 0), d INT DEFAULT (2 + NOT 0), CHECK (n > NOT 1))",
+        "CREATE VIEW v AS SELECT n, g, d FROM rank LIMIT ALL",
+        "CREATE FUNCTION f() RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM rank)",
+        "CREATE TRIGGER t BEFORE INSERT ON `rank` FOR EACH ROW SET NEW.n = NEW.n + NOT 0",
+        "CREATE PROCEDURE p() BEGIN SET @a = 1 + NOT 0; CREATE TABLE c SELECT n FROM rank; END",
+        "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM rank",
+    ] {
+        assert_eq!(run(session, definition).await.unwrap_err().code, 1064, "{definition}");
+        run(session, "SET underpin_restoring = ON").await.unwrap();
+        run(session, definition).await.unwrap();
+        run(session, "SET underpin_restoring = OFF").await.unwrap();
+    }
+    let uses = "INSERT INTO `rank` (n) VALUES (4); ALTER TABLE `rank` MODIFY n BIGINT; CALL p();
+        ALTER EVENT e COMMENT 'kept'; SELECT v.*, f(), @a, c.n FROM v, c";
+    assert_eq!(run(session, uses).await.unwrap(), "5 6 3 1 2 5");
+}
+
+/// MySQL refuses such an offset, but the index entries of earlier releases were computed without it.
+#[tokio::test(start_paused = true)]
+async fn a_generated_column_still_ignores_a_malformed_offset() {
+    let cluster = Cluster::new(1);
+    let session = &mut session(&engine(&cluster, 1)).await;
+    let text = "CREATE TABLE t (s TEXT, a DATETIME AS (s), b DATE AS (DATE(s)), KEY (a), KEY (b));
+        INSERT IGNORE INTO t (s) VALUES ('2024-05-02T10:00:00+0200'); SELECT a, b, DATE(CONCAT(s)) FROM t";
+    assert_eq!(run(session, text).await.unwrap(), "2024-05-02 10:00:00 2024-05-02 NULL");
+}

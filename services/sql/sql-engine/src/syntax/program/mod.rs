@@ -314,7 +314,8 @@ fn expression_before(cursor: &mut Cursor, ends: &[&str]) -> Result<Vec<u8>> {
         expects_operand = is_operator(cursor);
         cursor.advance();
     }
-    Some(cursor.text_since(&start)).filter(|text| !text.is_empty()).ok_or_else(|| cursor.error())
+    let text = cursor.text_since(&start);
+    if text.is_empty() { Err(cursor.error()) } else { cursor.checked_expression(text) }
 }
 
 /// Whether an operand must follow the next token.

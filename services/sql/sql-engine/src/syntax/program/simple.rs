@@ -50,7 +50,7 @@ impl Compiler<'_, '_> {
             return Err(start.error());
         }
         self.note_names(start)?;
-        Ok((syntax::parse(&text, self.mode)?, text))
+        Ok((syntax::parse_in(&text, self.mode, self.cursor.grammar())?, text))
     }
 
     /// Checks the names from `from` up to the cursor, and notes the columns of `NEW` and `OLD`.
@@ -203,7 +203,7 @@ impl Compiler<'_, '_> {
         let start = self.cursor.clone();
         let has_scope =
             start.sees_identifier() && matches!(start.peek_at(1), Token::Eq | Token::Assignment);
-        let mut text = self.cursor.expression()?;
+        let mut text = self.cursor.list_item()?;
         self.note_names(start.clone())?;
         // SET takes a single word for a text, as in `SET autocommit = OFF`.
         let mut last = start.clone();
@@ -217,7 +217,7 @@ impl Compiler<'_, '_> {
         }
         let scope = if has_scope { scope.as_bytes() } else { b"" };
         let text = [b"SET ", scope, b" ", &text].concat();
-        self.run(syntax::parse(&text, self.mode)?, text)
+        self.run(syntax::parse_in(&text, self.mode, self.cursor.grammar())?, text)
     }
 
     fn run(&mut self, mut statement: Statement, text: Vec<u8>) -> Result<()> {
