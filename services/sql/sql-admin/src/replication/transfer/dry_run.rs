@@ -35,6 +35,8 @@ pub fn failing_views(
     let (cx, mut catalog) = (session.new_context(), Catalog::clone(session.catalog()));
     let (mut views, mut functions) = (Vec::new(), Vec::new());
     for &(name, text, mode) in definitions {
+        // The planner finds nothing in a database that the catalog lacks.
+        catalog.databases.entry(name.database.clone()).or_insert(Collation::DEFAULT);
         match syntax::parse(text, mode) {
             Ok(Statement::Definition(Definition::CreateTable(spec))) => {
                 if let Ok(stored) = table(&name.database, &spec, &cx) {
