@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
 
 import confluent_kafka as ck
 from common import BROKERS, DEADLINE, produce, read_all, send, settings, topic, values
@@ -25,7 +26,10 @@ def underpin(*words):
 
 
 def run(*more, password="secret"):
-    return underpin("import", f"kafkas://shop:{password}@{LISTENER}", "--topics", TOPIC, *more)
+    with tempfile.NamedTemporaryFile("w") as file:
+        print(password, file=file, flush=True)
+        source = [f"kafkas://shop@{LISTENER}", "--source-password-file", file.name]
+        return underpin("import", *source, "--topics", TOPIC, *more)
 
 
 def copy():

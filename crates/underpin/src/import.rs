@@ -43,11 +43,12 @@ fn import_kafka(args: &Import) -> Done {
     let (sender, receiver) = channel::<()>();
     signals::watch(sender, Hangups::StopUnlessIgnored, || ())?;
     let received = Mutex::new((receiver, 0));
+    let (url, registry) = (args.source_url()?, args.registry_url()?);
     let import = kafka::Import {
-        url: &args.from,
+        url: &url,
         mechanism: args.source_mechanism.as_deref(),
         topics: args.topics.as_deref(),
-        registry: args.source_registry.as_deref(),
+        registry: registry.as_deref(),
         ca_file: ca_file.as_deref(),
         follows: args.follow,
         accepts_uncertain: args.accept_uncertain,
@@ -81,7 +82,7 @@ fn import_mysql(args: &Import) -> Done {
     };
     let ca_file = args.source_ca_file.as_deref().and_then(|file| file.to_str());
     let import = sql::Import {
-        url: &args.from,
+        url: &args.source_url()?,
         ca_file,
         follows: args.follow,
         only_checks: args.check,

@@ -40,11 +40,7 @@ impl Connect {
         let addresses = self.addresses()?;
         let login = addresses.iter().find(|address| address.password.is_some());
         let password = match &self.password_file {
-            Some(path) => {
-                let text = crate::text::read(path);
-                let text = text.map_err(|error| Failed::file("read", path, &error))?;
-                Some(text.trim_end_matches(['\r', '\n']).to_owned())
-            }
+            Some(path) => Some(crate::text::read_password(path)?),
             None => login
                 .and_then(|login| login.password.clone())
                 .or_else(|| std::env::var("UNDERPIN_PASSWORD").ok()),

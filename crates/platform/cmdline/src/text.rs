@@ -1,6 +1,7 @@
 //! Texts that people write and save, in Unicode however it is saved.
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use kit::cli::report::Failed;
 use std::io::{Error, ErrorKind};
 use std::path::Path;
 
@@ -9,7 +10,13 @@ pub fn read(path: &Path) -> std::io::Result<String> {
     decode(std::fs::read(path)?)
 }
 
-/// The same for the bytes of a file.
+/// The password in a file, without the line end that editors add.
+pub fn read_password(path: &Path) -> Result<String, Failed> {
+    let text = read(path).map_err(|error| Failed::file("read", path, &error))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+/// Like [`read`], for the bytes of a file.
 pub fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
     let (text, encoding, is_wrong) = without_mark(&bytes).unwrap_or(UTF_8).decode(&bytes);
     if !is_wrong {

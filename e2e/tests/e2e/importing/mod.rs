@@ -221,6 +221,33 @@ fn all_primaries_of_a_redis_cluster_are_imported() {
 }
 
 #[test]
+fn the_password_of_a_source_is_read_from_a_file() {
+    let (target, redis) = (Target::start(1), Redis::start(&NO_DELAY));
+    run(
+        redis.address,
+        "SET k v; ACL SETUSER ann on >a:@/%41? +@all ~*; CONFIG SET requirepass grün",
+    );
+    let file = target.folder.join("password").display().to_string();
+    let ends_with = |code: i32, login: &str, content: &str| {
+        std::fs::write(&file, content).unwrap();
+        let url = format!("redis://{login}{}", redis.address);
+        target.ends_with(code, &[&url, "--source-password-file", &file])
+    };
+    for (login, content) in [("", "grün"), ("", "\u{feff}grün\r\n"), ("ann@", "a:@/%41?\n")] {
+        ends_with(0, login, content);
+        assert_eq!(run(target.address, "GET k").text(), "v");
+    }
+    for (login, content, reason) in [
+        ("ann:grün@", "grün", "both the URL and --source-password-file"),
+        ("", "\n", "is empty"),
+        ("", "ann\ngrün\n", "more than one line"),
+    ] {
+        let said = ends_with(2, login, content);
+        assert!(said.contains(reason) && !said.contains("grün"), "{said}");
+    }
+}
+
+#[test]
 fn a_redis_behind_tls_is_imported() {
     let (target, folder) = (Target::start(1), Folder::new("tls"));
     let mut create = Command::new(place::underpin());

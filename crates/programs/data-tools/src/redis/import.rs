@@ -11,7 +11,7 @@ use cmdline::address::Address;
 use cmdline::connect::Connect;
 use cmdline::signals::{self, Hangups};
 use kit::cli::report::{Exit, Failed};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
@@ -26,18 +26,18 @@ use std::time::Duration;
 /// it has caught up. With --follow it continues: stop the programs that write to the Redis, press
 /// Ctrl-C here, and start them again with the cluster's address.
 ///
-/// With mysql://user:password@host:port, the cluster copies all databases of a MySQL or MariaDB, or
+/// With mysql://user@host:port, the cluster copies all databases of a MySQL or MariaDB, or
 /// the one that the URL names. A table that cannot be created is named and left out, and the exit
 /// code is then 1. The same command resumes an import that was interrupted. With --follow the
 /// cluster becomes a replica, and Ctrl-C compares the tables. --source-ca-file then names a file on
 /// the cluster's nodes, and turns TLS on.
 ///
-/// With kafka://[user:password@]host:port, or kafkas://… for TLS, it copies topics with their
+/// With kafka://[user@]host:port, or kafkas://… for TLS, it copies topics with their
 /// settings, every committed record at its offset, and the groups' offsets. Run it again to resume.
 /// With --follow it says when clients can switch; press Ctrl-C then.
 #[derive(Debug, clap::Args)]
 pub struct Import {
-    /// redis://[user:password@]host[:port][/database], rediss://… for TLS, a file, the directory
+    /// redis://[user@]host[:port][/database], rediss://… for TLS, a file, the directory
     /// of an append-only file, or - for stdin
     #[arg(value_name = "REDIS|FILE")]
     pub from: String,
@@ -51,6 +51,10 @@ pub struct Import {
     /// may be repeated
     #[arg(long, value_name = "FROM=TO", value_parser = parse_pair)]
     pub map: Vec<(u64, u8)>,
+    /// A file that holds the source's password. The URL may have it instead, as user:password@host,
+    /// but other users of this machine can see that
+    #[arg(long, value_name = "FILE")]
+    pub source_password_file: Option<PathBuf>,
     /// For TLS: the certificate authority of the source [default: --ca-file if the cluster is
     /// reached without TLS, or the system's authorities]
     #[arg(long, value_name = "FILE")]
@@ -78,9 +82,12 @@ pub struct Import {
     /// For kafka://: copy only the topics whose whole name matches this regular expression
     #[arg(long, value_name = "REGEX")]
     pub topics: Option<String>,
-    /// For kafka://: also copy this schema registry with its ids, such as http://user:password@host:8081
+    /// For kafka://: also copy this schema registry with its ids, such as http://[user@]host:8081
     #[arg(long, value_name = "URL")]
     pub source_registry: Option<String>,
+    /// For kafka://: a file that holds the password of the registry's user
+    #[arg(long, value_name = "FILE", requires = "source_registry")]
+    pub source_registry_password_file: Option<PathBuf>,
     /// For kafka://: the SASL mechanism with which the URL's user logs in [default: SCRAM-SHA-512]
     #[arg(long, value_name = "NAME", value_parser = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])]
     pub source_mechanism: Option<String>,
@@ -90,6 +97,18 @@ pub struct Import {
 }
 
 impl Import {
+    /// The source's URL, with the password from its file.
+    pub fn source_url(&self) -> Result<String, Failed> {
+        with_password(&self.from, self.source_password_file.as_deref(), "--source-password-file")
+    }
+
+    /// The same for the schema registry.
+    pub fn registry_url(&self) -> Result<Option<String>, Failed> {
+        let file = self.source_registry_password_file.as_deref();
+        let complete = |url| with_password(url, file, "--source-registry-password-file");
+        self.source_registry.as_deref().map(complete).transpose()
+    }
+
     /// The authorities that vouch for the source.
     pub fn source_authorities(&self, cluster: &Options) -> Option<PathBuf> {
         let uses_tls = cluster.endpoints.iter().any(|endpoint| endpoint.starts_with("rediss://"));
@@ -139,8 +158,9 @@ impl Job {
 /// Imports from a Redis or from its files.
 pub fn run(args: &Import) -> Done {
     let options = args.connect.options(0)?;
-    let source = match args.from.contains("://") {
-        true => Some(source(args, &options)?),
+    let url = args.source_url()?;
+    let source = match url.contains("://") {
+        true => Some(source(args, &url, &options)?),
         false if args.follow => {
             return Err(Failed::new(Exit::Usage, "only a running Redis can be followed")
                 .help("name it by redis://host:port"));
@@ -186,12 +206,38 @@ fn check_empty(options: &Options, databases: &Databases) -> Done {
     Ok(())
 }
 
-fn source(args: &Import, cluster: &Options) -> Result<Source, Failed> {
+fn source(args: &Import, url: &str, cluster: &Options) -> Result<Source, Failed> {
     Ok(Source {
-        address: Address::parse(&args.from)?,
+        address: Address::parse(url)?,
         ca_file: args.source_authorities(cluster),
         certificate: args.source_identity(),
     })
+}
+
+/// Puts the password from the file of a flag into a URL. No error repeats either of them.
+fn with_password(url: &str, file: Option<&Path>, flag: &str) -> Result<String, Failed> {
+    let Some(file) = file else { return Ok(url.to_owned()) };
+    let wrong = |what: String, help: &str| Err(Failed::new(Exit::Usage, what).help(help));
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return wrong(format!("{flag} is only for a running server"), "name it by its URL");
+    };
+    let (user, place) = match (rest.rsplit_once('@'), scheme) {
+        (Some((login, place)), _) => (login.strip_suffix(':').unwrap_or(login), place),
+        (None, "mysql") => ("root", rest),
+        (None, _) => ("", rest),
+    };
+    if user.contains(':') {
+        return wrong(format!("both the URL and {flag} give a password"), "remove it from the URL");
+    } else if user.is_empty() && matches!(scheme, "kafka" | "kafkas" | "http" | "https") {
+        let help = format!("write {scheme}://user@host:port");
+        return wrong(format!("the URL names no user for {flag}"), &help);
+    }
+    let password = cmdline::text::read_password(file)?;
+    if password.is_empty() || password.contains(['\r', '\n']) {
+        let seen = if password.is_empty() { "is empty" } else { "has more than one line" };
+        return wrong(format!("`{}` {seen}", file.display()), "it must hold only the password");
+    }
+    Ok(format!("{scheme}://{user}:{}@{place}", kit::cli::escape(&password)))
 }
 
 /// Fails if anything was skipped.

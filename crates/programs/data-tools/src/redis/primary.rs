@@ -100,9 +100,10 @@ impl Wire {
         };
         let failed = Failed::new(exit, format!("the Redis refused {}: {error}", words[0]));
         Err(match exit {
-            Exit::Denied => {
-                failed.help("redis://user:password@host; it may call PSYNC, REPLCONF and INFO")
-            }
+            Exit::Denied => failed.help(
+                "give redis://user@host and --source-password-file; the user must be allowed \
+                     PSYNC, REPLCONF and INFO",
+            ),
             _ => failed,
         })
     }

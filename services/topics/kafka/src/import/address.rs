@@ -23,7 +23,7 @@ impl Address {
     pub fn parse(url: &str, mechanism: Option<&str>) -> Result<Address, Failed> {
         let wrong = |why: &str| {
             Failed::new(Exit::Usage, format!("the source's URL {why}"))
-                .help("write kafka://[user:password@]host:port[,host:port], or kafkas://… for TLS")
+                .help("write kafka://[user@]host:port[,host:port], or kafkas://… for TLS")
         };
         let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("has no scheme"))?;
         let (pair, hosts) =
@@ -32,7 +32,7 @@ impl Address {
         let login = match pair.map(|pair| pair.split_once(':')) {
             None if mechanism.is_some() => return Err(wrong("has no user for --source-mechanism")),
             None => None,
-            Some(None) => return Err(wrong("has a user without a password")),
+            Some(None) => return Err(wrong("has a user, but --source-password-file is missing")),
             Some(Some((user, password))) => {
                 let plain = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
                 let name = mechanism.unwrap_or("SCRAM-SHA-512");
