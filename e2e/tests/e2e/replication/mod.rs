@@ -1,5 +1,6 @@
 //! Replication between Underpin, MariaDB and MySQL. The source's own rows are what is expected.
 
+mod application;
 mod assertions;
 mod chain;
 mod changefeeds;

@@ -21,6 +21,7 @@ fn a_switchover_reverses_the_direction_and_a_lost_source_is_replaced() {
     switch_over(&mut one, &mut two);
     assert_eq!(two.rows("SHOW CREATE VIEW shop.sum"), one.rows("SHOW CREATE VIEW shop.sum"));
     one.follow(second.addresses[0], &format!("{BY_GTID}, AUTO_PROMOTE_SECONDS = 1"));
+    two.run("CREATE EVENT shop.daily ON SCHEDULE EVERY 1 DAY DO DO 1");
     two.book(5);
     one.catch_up(&mut two);
     forwards_writes(&mut two, first.addresses[0]);
@@ -36,6 +37,7 @@ fn a_switchover_reverses_the_direction_and_a_lost_source_is_replaced() {
     });
     one.book(1);
     assert_eq!(one.0.query_first(count).unwrap(), Some((rows + 1, next_id + 1)));
+    assert_eq!(one.value("SELECT status FROM information_schema.events"), "ENABLED");
 }
 
 /// What a client of a replica can do once that forwards writes.

@@ -17,7 +17,7 @@ const TWO: &str = "CREATE DATABASE two;\nCREATE TABLE two.t (n INT PRIMARY KEY, 
 const ONE: &str = "CREATE DATABASE one;\nCREATE TABLE one.t (n INT AUTO_INCREMENT PRIMARY KEY)";
 const DENIED: u16 = 1045;
 
-fn login(server: SocketAddr, user: &str, password: &str) -> Result<Client, u16> {
+pub fn login(server: SocketAddr, user: &str, password: &str) -> Result<Client, u16> {
     let options = OptsBuilder::new().ip_or_hostname(Some("127.0.0.1")).tcp_port(server.port());
     match Conn::new(options.user(Some(user)).pass(Some(password)).prefer_socket(false)) {
         Ok(conn) => Ok(Client(conn)),
@@ -28,8 +28,12 @@ fn login(server: SocketAddr, user: &str, password: &str) -> Result<Client, u16> 
 
 /// Runs an import until it follows, and returns what it has said.
 fn follow(underpin: &Underpin, source: SocketAddr, flags: &[&str]) -> String {
+    follow_url(underpin, &format!("mysql://root@{source}"), flags)
+}
+
+pub fn follow_url(underpin: &Underpin, url: &str, flags: &[&str]) -> String {
     let (folder, mut import) = (Folder::new("import"), Command::new(place::underpin()));
-    import.args(["import", &format!("mysql://root@{source}"), "--follow"]).args(flags);
+    import.args(["import", url, "--follow"]).args(flags);
     import.args(["--endpoint", &underpin.nodes.servers.address(0).to_string()]);
     let mut import = Process::start(&mut import, &folder.join("log"));
     wait::until("the import to follow", PATIENCE, || {
@@ -61,7 +65,7 @@ fn await_rows(client: &mut Client, table: &str, count: usize) {
     wait::until(table, PATIENCE, || (client.value(&question) == count.to_string()).then_some(()));
 }
 
-fn refusal(client: &mut Client, statement: &str) -> String {
+pub fn refusal(client: &mut Client, statement: &str) -> String {
     client.0.query_drop(statement).unwrap_err().to_string()
 }
 
@@ -70,6 +74,7 @@ fn only_the_followed_databases_are_read_only() {
     let (origin, underpin) = (Underpin::start(1), Underpin::start(1));
     let (mut source, mut client) = (origin.client(0), underpin.client(0));
     source.run(TWO);
+    source.run("CREATE EVENT two.daily ON SCHEDULE EVERY 1 DAY DO DO 1");
     client.run(ONE);
     while_one_writes(underpin.client(0), || {
         follow(&underpin, origin.addresses[0], &["--only", "two"]);
@@ -90,7 +95,9 @@ fn only_the_followed_databases_are_read_only() {
         client.run("CREATE DATABASE three;\nCREATE TABLE three.t AS SELECT * FROM two.t");
         let said = refusal(&mut client, "SWITCHOVER");
         assert!(said.contains("Stop the programs") && said.contains("PROMOTE REPLICA"), "{said}");
-        client.run("PROMOTE REPLICA;\nINSERT INTO two.t (n) VALUES (2);\nDROP DATABASE two");
+        client.run("PROMOTE REPLICA;\nINSERT INTO two.t (n) VALUES (2)");
+        assert_eq!(client.value("SELECT status FROM information_schema.events"), "ENABLED");
+        client.run("DROP DATABASE two");
 
         // Without a filter, all is protected but what the cluster had before.
         follow(&underpin, origin.addresses[0], &[]);
@@ -98,9 +105,28 @@ fn only_the_followed_databases_are_read_only() {
         source.run("INSERT INTO two.t (n) VALUES (3)");
         await_rows(&mut client, "two.t", 2);
         assert_eq!(client.error("INSERT INTO later.t VALUES (1)"), READ_ONLY);
+        // A cluster's accounts are checked too, although they cannot be copied.
+        source.run("CREATE USER app IDENTIFIED BY 'a';\nGRANT INSERT ON later.* TO app");
+        let (passed, said) = command(&underpin, &["sql", "switchover"]);
+        assert!(!passed && said.contains("GRANT INSERT ON `later`.* TO `app`@`%`;"), "{said}");
+        client.run("CREATE USER app ACCOUNT LOCK");
         client.run("DELETE FROM three.t;\nSWITCHOVER;\nINSERT INTO later.t VALUES (1)");
     });
     assert_eq!(source.value("SELECT @@super_read_only"), "1");
+}
+
+#[test]
+fn the_report_passes_views_that_can_be_copied() {
+    let (origin, underpin) = (Underpin::start(1), Underpin::start(1));
+    origin.client(0).run(&format!(
+        "{ONE};\n{TWO};\nCREATE VIEW one.plain AS SELECT n FROM one.t;
+        CREATE VIEW two.nested AS SELECT n FROM one.plain JOIN two.t USING (n)"
+    ));
+    let url = format!("mysql://root@{}", origin.addresses[0]);
+    let (passed, said) = command(&underpin, &["import", &url, "--check"]);
+    assert!(passed, "{said}");
+    let (passed, said) = command(&underpin, &["import", &url, "--check", "--only", "two"]);
+    assert!(!passed && said.contains("the view two.nested is not copied"), "{said}");
 }
 
 #[test]
@@ -125,7 +151,9 @@ fn deep_two_applications_move_from_one_mysql_with_their_accounts() {
     admin.run("CREATE USER taken IDENTIFIED BY 'mine'");
     let said = follow(&underpin, mysql.address, &["--only", "one", "--accounts"]);
     assert!(said.contains("copied 3 accounts"), "{said}");
-    admin.run("DROP USER two@'127.0.0.%';\nSWITCHOVER");
+    admin.run("DROP USER two@'127.0.0.%'");
+    assert!(refusal(&mut admin, "SWITCHOVER").contains("`two`@`127.0.0.%` uses these databases"));
+    admin.run("CREATE USER two@'127.0.0.%' ACCOUNT LOCK;\nSWITCHOVER;\nDROP USER two@'127.0.0.%'");
     assert_eq!(source.error("INSERT INTO one.t VALUES ()"), 3989);
     assert_eq!(login(here, "one", "wrong").err(), Some(DENIED));
 
@@ -148,6 +176,8 @@ fn deep_two_applications_move_from_one_mysql_with_their_accounts() {
         }
         let mut two = login(here, "two", "second").unwrap();
         assert_eq!(two.error("INSERT INTO two.t (n) VALUES (1)"), READ_ONLY);
+
+        source.run("ALTER USER taken, open ACCOUNT LOCK");
 
         // An open transaction holds the switchover up, and is not lost.
         let mut old = login(mysql.address, "two", "second").unwrap();

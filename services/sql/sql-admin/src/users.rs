@@ -323,10 +323,15 @@ fn unknown_password(accounts: &Accounts<'_>, user: &User) -> Result<Vec<u8>> {
     let message =
         format!("{user} cannot log in until it gets a password; a cluster shows no hashes");
     accounts.cx.record(Level::Warning, Error::new(1235, message));
-    let mut bytes = [0; 32];
+    random_password().map(Into::into)
+}
+
+/// A password of hexadecimal digits that nobody can guess.
+pub fn random_password() -> Result<String> {
+    let mut bytes = [0; 16];
     let filled = SystemRandom::new().fill(&mut bytes);
     filled.map_err(|_| Error::internal("the operating system gave no random bytes"))?;
-    Ok(sql_engine::text::hex(&bytes).into())
+    Ok(sql_engine::text::hex(&bytes))
 }
 
 /// A password holds for all protocols. So only the users of SQL may change their own, and a user

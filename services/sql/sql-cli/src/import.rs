@@ -112,7 +112,7 @@ impl Import<'_> {
             let (kind, effect) = (&finding["Kind"], finding["Effect"].clone());
             match kind.as_str() {
                 "SETTING" | "STOP" | "SWITCHOVER" | "WAY BACK" | "UPGRADE" if !follows => {}
-                "ACCOUNT" if self.copies_accounts && !self.only_checks => {}
+                "ACCOUNT" | "DEFINER" if self.copies_accounts && !self.only_checks => {}
                 "ACCOUNT" => report::say(&effect),
                 "SETTING" | "DATABASE" | "FILTER" | "ROW" => fatal.push(effect),
                 "TABLE" if self.only_checks => fatal.push(effect),
@@ -220,7 +220,7 @@ impl Import<'_> {
     /// The options of the source, and the rules of the filter if there are any.
     fn options(&self) -> Result<(String, Option<String>), Failed> {
         let usage = |why: &str| {
-            Failed::new(Exit::Usage, why).help("name the source by mysql://user:password@host:port")
+            Failed::new(Exit::Usage, why).help("name the source by mysql://user@host:port")
         };
         let rest = self.url.strip_prefix("mysql://").unwrap_or(self.url);
         let (login, place) = rest.rsplit_once('@').unwrap_or(("root", rest));
@@ -272,12 +272,14 @@ fn rules(verb: &str, database: Option<&str>, names: &[String]) -> String {
 /// Returns the accounts that are left out.
 fn copy_accounts(cluster: &Cluster) -> Result<Vec<Row>, Failed> {
     let all = cluster.rows("COPY ACCOUNTS FROM REPLICATION SOURCE")?;
-    let (copied, left_out): (Vec<_>, Vec<_>) =
+    let (settled, left_out): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|it| it["Error"].is_empty());
-    for row in copied.iter().filter(|row| !row["Warning"].is_empty()) {
+    for row in settled.iter().filter(|row| !row["Warning"].is_empty()) {
         report::say(&format!("warning: the account {}: {}", row["Account"], row["Warning"]));
     }
-    report::put(&format!("copied {} accounts", copied.len())).map(|()| left_out)
+    let copied =
+        settled.iter().filter(|row| row.get("Copied").is_none_or(|it| it == "Yes")).count();
+    report::put(&format!("copied {copied} accounts")).map(|()| left_out)
 }
 
 /// Fails if tables or accounts are left out.

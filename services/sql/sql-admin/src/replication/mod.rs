@@ -1,6 +1,7 @@
 //! Runs the statements of replication.
 
 pub mod changefeeds;
+pub mod programs;
 pub(crate) mod promotion;
 mod replica_status;
 pub mod transfer;
@@ -124,7 +125,8 @@ async fn execute(
             if fences.is_none() {
                 replica::check_source_is_lost(replica).await?;
             }
-            return promotion::promote(session, &exclusion, kind, &[]).await.map(Some);
+            let unknown = replica::HandedOver::default();
+            return promotion::promote(session, &exclusion, kind, &unknown).await.map(Some);
         }
         Command::ShowFormerSource => {
             return Ok(Some(promotion::former_source(replica::former_source(replica).await?)));

@@ -1,11 +1,13 @@
 //! PROMOTE REPLICA, and SHOW FORMER SOURCE.
 
-use super::{replica_status, set_read_only};
+use super::{programs, replica_status, set_read_only};
 use sql_engine::listing::{Listing, row};
 use sql_engine::session::Session;
 use sql_engine::session::replication::source_link::SWITCH;
 use sql_replication::GtidSet;
-use sql_replication::replica::{self, Exclusion, FormerSource, FormerState, Handover, Status};
+use sql_replication::replica::{
+    self, Exclusion, FormerSource, FormerState, HandedOver, Handover, Status,
+};
 use sql_types::Result;
 use std::sync::Arc;
 
@@ -18,12 +20,12 @@ pub enum Promotion {
     Switchover,
 }
 
-/// `uncertain` names what a switchover could not confirm.
+/// Only a switchover has anything in `handed_over`.
 pub async fn promote(
     session: &mut Session,
     exclusion: &Exclusion,
     kind: Promotion,
-    uncertain: &[String],
+    handed_over: &HandedOver,
 ) -> Result<Listing> {
     let engine = Arc::clone(session.engine());
     let replica = &engine.replication.replica;
@@ -40,12 +42,17 @@ pub async fn promote(
     let (identity, mut own) = (engine.identity().await?, GtidSet::default());
     own.add(identity.uuid, 1, engine.executed().await?.gtids.last(identity.uuid));
     exclusion.check().await?;
+    let of_definers = programs::take_over(session, &handed_over.disabled_events).await?;
     set_read_only(session, false).await?;
     if kind != Promotion::Unfenced {
         replica::watch_former_source(replica, &status).await?;
     }
     replica::reset(replica, true).await?;
-    let (applied, mut warning) = (&status.applied, warning(&status, kind, &prepared, uncertain));
+    let applied = &status.applied;
+    let mut warning = warning(&status, kind, &prepared, &handed_over.uncertain);
+    if let Some(sentence) = of_definers {
+        warning = format!("{warning} {sentence}").trim_start().to_owned();
+    }
     if forwards && !handover.is_complete {
         warning += " Writes that this cluster has forwarded may be among what is not here.";
     }

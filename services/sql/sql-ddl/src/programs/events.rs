@@ -152,9 +152,13 @@ fn apply(op: &Operation, program: &mut StoredProgram, clauses: &EventClauses) ->
     event.status = clauses.status.unwrap_or(event.status);
     // The node's own sessions apply a source's binlog, or import from it.
     if op.session.replay.copies_rows {
-        if event.status == Status::Enabled && !op.session.engine().events.are_frozen {
-            event.status = Status::ReplicaSideDisabled;
-        }
+        // A promotion enables what the replica holds back, so that must be only what the source runs.
+        event.status = match (event.status, clauses.status) {
+            _ if op.session.engine().events.are_frozen => event.status,
+            (Status::Enabled, _) => Status::ReplicaSideDisabled,
+            (_, Some(Status::ReplicaSideDisabled)) => Status::Disabled,
+            (status, _) => status,
+        };
         return true;
     }
     let Schedule { starts, ends, interval } = &event.schedule;

@@ -49,13 +49,15 @@ pub use failover::fence::{
 pub use failover::handover::{Handover, end_forwarding, forwarding_source, keeps_commit};
 pub use failover::probe::check_source_is_lost;
 pub use failover::reset::{drain, reset};
+pub use failover::switchover::HandedOver;
 pub use forwarding::{Answer, Upstream};
 pub use import::accounts::Account;
 pub use import::copy::{Copied, Copier};
+pub use import::privileges::{Grants, Scope};
 pub use import::programs::ProgramParts;
 pub use import::semantics::is_compared;
 pub use import::stale::{check_position, trust_position};
-pub use import::target::{RowVisitor, Target, ViewFindings};
+pub use import::target::{Gap, RowVisitor, Target, ViewFindings};
 pub use password::{SECRETS, seal_password};
 pub use preflight::Finding;
 pub use receive::replay;

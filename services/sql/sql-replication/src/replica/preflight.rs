@@ -1,22 +1,23 @@
 //! Finds what would make an import differ from its source, stop it, or prevent a way back.
 
-use crate::replica::client::catalog::answered;
+use crate::replica::client::catalog::{answered, path, quote};
 use crate::replica::client::connection::{Connection, Flavor};
 use crate::replica::client::environment::Environment;
 use crate::replica::client::filter::Filter;
 use crate::replica::client::{coverage, triggers};
 use crate::replica::failover::{fence, shared};
 use crate::replica::import::copy::Copier;
+use crate::replica::import::events::Events;
 use crate::replica::import::plan::Plan;
 use crate::replica::import::semantics::{self, Caveat};
-use crate::replica::import::target::Target;
-use crate::replica::import::{accounts, large_rows, mariadb, stale};
+use crate::replica::import::target::{Gap, Target};
+use crate::replica::import::{large_rows, mariadb, stale};
 use crate::replica::store::progress::Import;
 use crate::{GtidSet, Identity};
 use kit::ClusterVersion;
 use sql_query::schema::TableName;
 use sql_types::Result;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 const DAY_SECONDS: f64 = 86_400.0;
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'binlog_format', \
@@ -60,7 +61,11 @@ impl Copier<'_> {
             report.add("POSITION", &name, effect);
         }
         report.add_objects(&plan, filter, connection);
-        report.add_programs(&plan);
+        let events = Events::read(connection, filter).await?;
+        report.add_programs(&plan, &events);
+        if let Some(Caveat { name, why }) = events.caveat(connection, target).await? {
+            report.add("EVENT", &name, format!("{name}: {why}"));
+        }
         let rows = connection.query(VARIABLES).await?;
         let pairs = rows.iter().filter_map(|row| row.first_chunk().cloned());
         let variables = BTreeMap::from_iter(pairs.map(|[name, value]| (name, value)));
@@ -109,7 +114,8 @@ impl Copier<'_> {
                 report.add("ROW", &table, effect);
             }
         }
-        report.add_accounts(connection, &plan).await?;
+        report.add_accounts(answered(self.gaps(target).await)?);
+        let connection = &mut self.connection;
         let own = Identity::load(&self.replica.store).await?;
         if coverage::follows_another(connection, &own).await? {
             let effect = format!("a switchover is refused, because {}", coverage::FOLLOWS_ANOTHER);
@@ -198,11 +204,20 @@ impl Report {
         }
     }
 
-    fn add_programs(&mut self, plan: &Plan) {
+    fn add_programs(&mut self, plan: &Plan, events: &Events) {
         for (program, problem) in &plan.programs {
             let effect = match problem {
                 Some(problem) => format!("is not copied: {problem}"),
-                None if program.kind == "EVENT" => "is copied disabled; enable it with ALTER EVENT once the source no longer runs it".into(),
+                None if program.kind == "EVENT" && events.enabled.contains(&program.name) => {
+                    let (user, host) = program.definer.rsplit_once('@').unwrap_or_default();
+                    format!(
+                        "runs here after a switchover or a promotion. After an import without \
+                         --follow, start it with ALTER DEFINER = {}@{} EVENT {} ENABLE",
+                        quote(user),
+                        quote(host),
+                        path(&program.name)
+                    )
+                }
                 None => continue,
             };
             self.add(
@@ -211,27 +226,22 @@ impl Report {
                 format!("{} {effect}", program.description()),
             );
         }
-        for definer in BTreeSet::from_iter(plan.copied_programs().map(|it| &it.definer)) {
-            let effect = format!(
-                "stored programs run as {definer}; unless --accounts copies that user, create \
-                 it here with its privileges before you write to the cluster"
-            );
-            self.add("DEFINER", definer, effect);
-        }
     }
 
-    async fn add_accounts(&mut self, connection: &mut Connection, plan: &Plan) -> Result<()> {
-        let databases = Vec::from_iter(plan.databases.iter().map(|it| it.0.clone()));
-        // Copying them reports why they cannot be read.
-        for account in answered(accounts::list(connection, &databases).await)?.unwrap_or_default() {
-            let name = account.quoted();
-            let effect = match &account.problem {
-                Some(problem) => format!("the account {name} cannot be copied: {problem}"),
-                None => format!("the account {name} uses these databases; --accounts copies it"),
-            };
-            self.add("ACCOUNT", &name, effect);
+    fn add_accounts(&mut self, gaps: Result<Vec<Gap>>) {
+        match gaps {
+            Ok(gaps) => {
+                for gap in gaps {
+                    let kind = if gap.is_definer { "DEFINER" } else { "ACCOUNT" };
+                    self.add(kind, &gap.account, gap.effect());
+                }
+            }
+            Err(error) => {
+                let what =
+                    "a switchover is refused, because the source's accounts cannot be checked";
+                self.add("SWITCHOVER", "accounts", format!("{what}. {}", error.message));
+            }
         }
-        Ok(())
     }
 
     /// The settings with which the source cannot be followed.

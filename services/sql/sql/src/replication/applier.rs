@@ -6,6 +6,7 @@ use super::{
     virtuals,
 };
 use futures_util::future::BoxFuture;
+use sql_admin::replication::programs::take_over;
 use sql_admin::replication::{set_read_only, transfer};
 use sql_engine::catalog::metadata_lock;
 use sql_engine::engine::Engine;
@@ -228,7 +229,10 @@ impl replica::Session for Applier {
     }
 
     fn make_writable(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(set_read_only(&mut self.session, false))
+        Box::pin(async move {
+            take_over(&mut self.session, &BTreeSet::new()).await?;
+            set_read_only(&mut self.session, false).await
+        })
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod accounts;
 mod dry_run;
+mod gaps;
 mod parts;
 mod views;
 
@@ -25,8 +26,8 @@ use sql_engine::{access, execution};
 use sql_query::schema::{Table, TableName};
 use sql_query::{ResultColumn, RowSink};
 use sql_replication::replica::{
-    Comparison, Copied, Copier, ProgramParts, RowVisitor, Source, Target, ViewFindings,
-    compare_with_replica,
+    Account, Comparison, Copied, Copier, Gap, ProgramParts, RowVisitor, Source, Target,
+    ViewFindings, compare_with_replica,
 };
 use sql_replication::source::Recorder;
 use sql_types::{Collation, Context, Error, Level, Result, SqlMode, Value};
@@ -106,8 +107,8 @@ async fn perform(session: &mut Session, cx: &Context, transfer: &Transfer) -> Re
         Transfer::Switchover { accepts_uncertain } => {
             let exclusion = replica.locks.exclude_others().await?;
             let mut copier = Copier::connect(replica, *accepts_uncertain).await?;
-            let uncertain = copier.hand_over(worker).await?;
-            promotion::promote(session, &exclusion, Promotion::Switchover, &uncertain).await?
+            let handed_over = copier.hand_over(worker).await?;
+            promotion::promote(session, &exclusion, Promotion::Switchover, &handed_over).await?
         }
     })
 }
@@ -253,6 +254,14 @@ impl Target for Worker {
         definition: &'a str,
     ) -> BoxFuture<'a, Result<ViewFindings>> {
         Box::pin(views::differences(self, view, definition))
+    }
+
+    fn inspect_accounts<'a>(
+        &'a mut self,
+        accounts: &'a [Account],
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<Gap>>> {
+        Box::pin(async move { gaps::Sides::read(&self.session, accounts, address).await?.gaps() })
     }
 
     fn replace_tables<'a>(

@@ -76,7 +76,7 @@ pub trait Session: Send {
     /// Whether `read_only` is off.
     fn is_writable(&mut self) -> BoxFuture<'_, Result<bool>>;
 
-    /// Turns `read_only` off.
+    /// Takes the source's stored programs over, and turns `read_only` off.
     fn make_writable(&mut self) -> BoxFuture<'_, Result<()>>;
 }
 

@@ -8,17 +8,29 @@ use crate::replica::client::{catalog, coverage};
 use crate::replica::failover::reset::drain;
 use crate::replica::failover::{fence, shared};
 use crate::replica::import::copy::Copier;
+use crate::replica::import::events::Events;
 use crate::replica::import::semantics::{self, Caveat};
 use crate::replica::import::target::Target;
 use crate::replica::store::catch_up::catch_up;
 use crate::replica::store::control::Roles;
+use sql_query::schema::TableName;
 use sql_types::{Error, Result};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// InnoDB refreshes `innodb_trx` only if nobody has read it for 100 ms.
 const POLL: Duration = Duration::from_millis(150);
 /// How long the source's transactions get to end.
 const PATIENCE: Duration = Duration::from_secs(3);
+
+/// What a switchover has learnt for the promotion that ends it.
+#[derive(Default)]
+pub struct HandedOver {
+    /// The names of what may give other results here.
+    pub uncertain: Vec<String>,
+    /// The events that are not enabled on the source.
+    pub disabled_events: BTreeSet<TableName>,
+}
 
 /// What took writes on the source before the switchover.
 enum Writable {
@@ -28,9 +40,9 @@ enum Writable {
 }
 
 impl Copier<'_> {
-    /// Compares the tables, makes the source or its followed databases read-only, and applies the last
-    /// transaction. If that fails, the source takes writes as before. Returns the names of what is uncertain.
-    pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<Vec<String>> {
+    /// Checks the accounts, compares the tables, makes the source or its followed databases read-only,
+    /// and applies the last transaction. If that fails, the source takes writes as before.
+    pub async fn hand_over(&mut self, target: &mut dyn Target) -> Result<HandedOver> {
         let is_running =
             self.replica.control.config().await?.is_some_and(|config| config.is_running());
         if !is_running || self.replica.control.is_paused().await? {
@@ -42,6 +54,7 @@ impl Copier<'_> {
         // These show before the long comparison.
         self.replica.copies.check_not_copying().await?;
         self.check_source().await?;
+        self.check_accounts(target).await?;
         let is_shared = self.source.filter.is_selective();
         if is_shared {
             self.writable_databases().await?;
@@ -67,9 +80,13 @@ impl Copier<'_> {
         let mut of_clients = semantics::of_clients(&mut self.connection, target).await?;
         of_clients.retain(|new| !uncertain.iter().any(|it| it.name == new.name));
         uncertain.append(&mut of_clients);
+        let events = Events::read(&mut self.connection, &self.source.filter).await?;
+        uncertain.extend(events.caveat(&mut self.connection, target).await?);
         if !self.accepts_uncertain {
             semantics::refuse(&uncertain, semantics::Step::Switchover)?;
         }
+        // The comparison may have taken hours.
+        self.check_accounts(target).await?;
         target.report("making the source read-only".into());
         let (handed_over, writable) = if is_shared {
             let names = self.writable_databases().await?;
@@ -80,7 +97,10 @@ impl Copier<'_> {
             (self.apply_the_rest(target, generation).await, writable)
         };
         match handed_over {
-            Ok(()) => Ok(uncertain.into_iter().map(|it| it.name).collect()),
+            Ok(()) => Ok(HandedOver {
+                uncertain: uncertain.into_iter().map(|it| it.name).collect(),
+                disabled_events: events.disabled,
+            }),
             Err(error) => Err(self.undo(error, writable).await),
         }
     }

@@ -1,14 +1,30 @@
 //! The source's accounts that use some of its databases.
 //!
 //! An account is taken if it has a privilege on one of the databases or on something in it, itself or
-//! through a role. Only those privileges are taken, each for a database by its name: a pattern or a
-//! global privilege would here also cover the databases of other applications.
+//! through a role, or if a program or a view there runs as it. Only those [`privileges`] are taken.
 
 use super::copy::Copier;
-use crate::replica::client::catalog::{self, literal, quote};
+use super::privileges::{self, Grants};
+use crate::replica::client::catalog::{self, IS_USERS, literal, quote};
 use crate::replica::client::connection::{Connection, Flavor};
-use sql_types::{Collation, Error, Result};
+use crate::replica::client::filter::Filter;
+use sql_query::schema::TableName;
+use sql_types::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Each lists the kind, the database, the name, the definer and the table of what runs as its definer.
+const DEFINERS: [&str; 4] = [
+    "SELECT 'trigger', TRIGGER_SCHEMA, TRIGGER_NAME, DEFINER, EVENT_OBJECT_TABLE \
+     FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA",
+    "SELECT 'view', TABLE_SCHEMA, TABLE_NAME, DEFINER, TABLE_NAME \
+     FROM information_schema.VIEWS WHERE SECURITY_TYPE = 'DEFINER' AND TABLE_SCHEMA",
+    "SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME, DEFINER, '' \
+     FROM information_schema.ROUTINES WHERE SECURITY_TYPE = 'DEFINER' AND ROUTINE_SCHEMA",
+    "SELECT 'event', EVENT_SCHEMA, EVENT_NAME, DEFINER, '' \
+     FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND EVENT_SCHEMA",
+];
+/// The word `invalid`, which MariaDB has for a hash if an account logs in only through the socket.
+const NO_HASH: &str = "696E76616C6964";
 
 /// An account or a role of the source.
 #[derive(Clone, Default)]
@@ -19,33 +35,50 @@ pub struct Account {
     pub host: String,
     /// Whether it is a role.
     pub is_role: bool,
-    /// What follows its name in `CREATE USER`, with the hash of its password.
-    pub options: String,
-    /// Its privileges, by what follows `ON`.
-    pub grants: BTreeMap<String, BTreeSet<String>>,
+    /// Whether an application can log in as it.
+    pub logs_in: bool,
+    /// What follows its name in `CREATE USER`, with the hash of its password. A definer that nobody
+    /// is to log in as may have none.
+    pub options: Option<String>,
+    /// Its privileges.
+    pub grants: Grants,
+    /// Those that it has only on some columns of a table.
+    pub column_grants: Grants,
     /// The quoted names of its roles, each with whether it is active after a login.
     pub roles: BTreeMap<String, bool>,
+    /// What runs as it, such as `the trigger shop.audit`.
+    pub defines: Vec<String>,
     /// What it has there and will lack here.
     pub losses: BTreeSet<String>,
     /// Why it cannot be copied.
     pub problem: Option<String>,
+    /// Whether it logs in only through the source's Unix socket.
+    pub(super) uses_socket: bool,
 }
 
 /// By the names that `information_schema` has for them.
-type Accounts = BTreeMap<String, Account>;
+pub(super) type Accounts = BTreeMap<String, Account>;
 
 impl Account {
     /// `name`@`host`.
     pub fn quoted(&self) -> String {
         format!("{}@{}", quote(&self.name), quote(&self.host))
     }
+
+    fn has_grants(&self) -> bool {
+        !self.grants.is_empty() || !self.column_grants.is_empty()
+    }
 }
 
 impl Copier<'_> {
     /// The accounts of the databases that pass the filter, with the roles first.
     pub async fn accounts(&mut self) -> Result<Vec<Account>> {
-        let databases = catalog::databases(&mut self.connection, &self.source.filter).await?;
-        list(&mut self.connection, &databases).await
+        if self.connection.flavor == Flavor::Underpin {
+            return Err(Error::unsupported(
+                "copying the accounts of a cluster, which shows no hashes",
+            ));
+        }
+        list(&mut self.connection, &self.source.filter).await
     }
 
     /// The host and the port of the source.
@@ -54,26 +87,47 @@ impl Copier<'_> {
     }
 }
 
-/// The accounts of these databases, with the roles first.
-pub async fn list(connection: &mut Connection, databases: &[String]) -> Result<Vec<Account>> {
-    if connection.flavor == Flavor::Underpin {
-        return Err(Error::unsupported("copying the accounts of a cluster, which shows no hashes"));
-    }
+/// The accounts of the databases that pass a filter, with the roles first.
+pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Account>> {
+    let databases = catalog::databases(connection, filter).await?;
     let mut all = read_logins(connection).await.map_err(|error| match error.code {
         1044 | 1142 => Error::new(error.code, "Grant SELECT ON mysql.* to the source's user"),
         _ => error,
     })?;
-    read_privileges(connection, databases, &mut all).await?;
+    privileges::read(connection, &databases, &mut all).await?;
     read_roles(connection, &mut all).await?;
-    // The import's own account has ALTER only for the switchover.
+    read_definers(connection, filter, &mut all).await?;
     let [own] = connection.first_row("SELECT CURRENT_USER()").await?;
-    if let Some(own) = own.rsplit_once('@').and_then(|it| all.get_mut(&grantee(it.0, it.1))) {
-        own.grants.retain(|_, privileges| privileges.iter().any(|it| it != "ALTER"));
+    let own = own.rsplit_once('@').map(|(name, host)| grantee(name, host));
+    let mut global = privileges::read_global(connection, &databases).await?;
+    for (key, account) in &mut all {
+        let mut global = global.remove(key).unwrap_or_default();
+        // The import's own account reads everything, and has ALTER only for the switchover.
+        if own.as_ref() == Some(key) && account.defines.is_empty() {
+            account.grants.retain(|_, privileges| privileges.iter().any(|it| it != "ALTER"));
+            global.retain(|_, privileges| privileges.contains("INSERT"));
+        }
+        // The operating system's administrators log in so, and have only global privileges.
+        account.logs_in &= !account.uses_socket || account.has_grants();
+        let is_definer = !account.defines.is_empty();
+        if account.logs_in || account.is_role || is_definer || account.has_grants() {
+            for (scope, privileges) in global {
+                account.grants.entry(scope).or_default().extend(privileges);
+            }
+        }
+        if is_definer && !account.logs_in && account.problem.take().is_some() {
+            account.options = None;
+            account
+                .losses
+                .insert("it is locked here, because it is needed only as a definer".into());
+        }
     }
     let mut used = BTreeSet::<String>::new();
     loop {
         let is_used = |it: &&Account| {
-            !it.grants.is_empty() || it.roles.keys().any(|role| used.contains(role))
+            it.has_grants()
+                || !it.defines.is_empty()
+                || it.roles.keys().any(|role| used.contains(role))
         };
         let next = BTreeSet::from_iter(all.values().filter(is_used).map(Account::quoted));
         if next == std::mem::replace(&mut used, next.clone()) {
@@ -87,11 +141,11 @@ pub async fn list(connection: &mut Connection, databases: &[String]) -> Result<V
     Ok(taken)
 }
 
-fn grantee(name: &str, host: &str) -> String {
+pub(super) fn grantee(name: &str, host: &str) -> String {
     format!("'{name}'@'{host}'")
 }
 
-async fn rows<const N: usize>(
+pub(super) async fn rows<const N: usize>(
     connection: &mut Connection,
     query: &str,
 ) -> Result<Vec<[String; N]>> {
@@ -118,8 +172,15 @@ async fn read_logins(connection: &mut Connection) -> Result<Accounts> {
     for row in rows(connection, &question).await? {
         let [name, host, plugin, hash, tls, connections, flags @ ..]: [String; 10] = row;
         let [is_expired, is_locked, is_role, has_second] = flags.map(|flag| flag == "1");
+        let uses_socket = matches!(&*plugin, "auth_socket" | "unix_socket") || hash == NO_HASH;
+        let is_closed = is_role || is_locked || is_expired || plugin == "mysql_no_login";
+        let logs_in = !is_closed && !name.is_empty();
         let problem = match () {
             () if is_role => None,
+            () if connection.flavor == Flavor::Underpin => {
+                Some("a cluster shows no hashes".to_owned())
+            }
+            () if uses_socket => Some("it logs in through the Unix socket".to_owned()),
             () if name.is_empty() => Some("it has no name".to_owned()),
             () if !matches!(&*plugin, "caching_sha2_password" | "mysql_native_password") => {
                 Some(format!("it logs in with the plugin {plugin}"))
@@ -146,71 +207,37 @@ async fn read_logins(connection: &mut Connection) -> Result<Accounts> {
         let key = grantee(&name, &host);
         // MariaDB's roles have no host.
         let host = if host.is_empty() { "%".to_owned() } else { host };
-        all.insert(
-            key,
-            Account { name, host, is_role, options, losses, problem, ..<_>::default() },
-        );
+        let (options, none) = (Some(options), Account::default());
+        let account =
+            Account { name, host, is_role, logs_in, options, losses, problem, uses_socket, ..none };
+        all.insert(key, account);
     }
     Ok(all)
 }
 
-async fn read_privileges(
+/// A definer that the source lacks is passed over, since what it defines fails there too.
+async fn read_definers(
     connection: &mut Connection,
-    databases: &[String],
+    filter: &Filter,
     all: &mut Accounts,
 ) -> Result<()> {
-    let of = |view: &str, columns: &str| {
-        format!(
-            "SELECT GRANTEE, {columns}, PRIVILEGE_TYPE FROM information_schema.{view}_PRIVILEGES"
-        )
-    };
-    let mut grant = |grantee: &str, on: String, privilege: &str| {
-        if let Some(account) = all.get_mut(grantee) {
-            account.grants.entry(on).or_default().insert(privilege.to_uppercase());
-        }
-    };
-    let on_databases: Vec<[String; 3]> = rows(connection, &of("SCHEMA", "TABLE_SCHEMA")).await?;
-    for name in databases {
-        let exact = name.replace('%', "\\%");
-        let is_exact = |pattern: &String| pattern.replace("\\_", "_") == exact;
-        let named =
-            BTreeSet::from_iter(on_databases.iter().filter(|it| is_exact(&it[1])).map(|it| &it[0]));
-        for [grantee, pattern, privilege] in &on_databases {
-            let like = Collation::Binary.like(name.as_bytes(), pattern.as_bytes(), Some('\\'));
-            // A grant on the name itself hides those on patterns.
-            if is_exact(pattern) || like == Ok(true) && !named.contains(grantee) {
-                grant(grantee, format!("{}.*", quote(&exact)), privilege);
+    for question in DEFINERS {
+        let question = format!("{question} {IS_USERS} ORDER BY 2, 3");
+        for [kind, database, name, definer, table] in rows(connection, &question).await? {
+            let table = TableName { database: database.clone(), name: table };
+            let passes = match table.name.is_empty() {
+                true => filter.has_database(&database),
+                false => filter.has_table(&table),
+            };
+            let (user, host) = definer.rsplit_once('@').unwrap_or((&definer, ""));
+            let mut key = grantee(user, host);
+            // In a cluster, an account for any host stands for a definer of its name.
+            if connection.flavor == Flavor::Underpin && !all.contains_key(&key) {
+                key = grantee(user, "%");
             }
-        }
-    }
-    let on_tables = rows(connection, &of("TABLE", "TABLE_SCHEMA, TABLE_NAME")).await?;
-    for [grantee, database, table, privilege] in on_tables {
-        if databases.contains(&database) {
-            grant(&grantee, format!("{}.{}", quote(&database), quote(&table)), &privilege);
-        }
-    }
-    let on_routines = "SELECT User, Host, Db, Routine_type, Routine_name, Proc_priv FROM \
-                       mysql.procs_priv WHERE Routine_type IN ('FUNCTION', 'PROCEDURE')";
-    for [user, host, database, kind, name, privileges] in rows(connection, on_routines).await? {
-        for privilege in privileges.split(',').filter(|_| databases.contains(&database)) {
-            let on = format!("{kind} {}.{}", quote(&database), quote(&name));
-            grant(&grantee(&user, &host), on, privilege);
-        }
-    }
-    let on_columns = rows(connection, &of("COLUMN", "TABLE_SCHEMA, TABLE_NAME")).await?;
-    for [grantee, database, table, _] in on_columns {
-        if let Some(account) = all.get_mut(&grantee).filter(|_| databases.contains(&database)) {
-            account.grants.entry(format!("{}.{}", quote(&database), quote(&table))).or_default();
-            account
-                .losses
-                .insert(format!("privileges on columns of {database}.{table} are not copied"));
-        }
-    }
-    let global = "SELECT GRANTEE, GROUP_CONCAT(PRIVILEGE_TYPE SEPARATOR ', ') FROM \
-                  information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE <> 'USAGE' GROUP BY 1";
-    for [grantee, privileges] in rows(connection, global).await? {
-        if let Some(account) = all.get_mut(&grantee) {
-            account.losses.insert(format!("global privileges are not copied: {privileges:.200}"));
+            if let Some(account) = all.get_mut(&key).filter(|_| passes && !user.is_empty()) {
+                account.defines.push(format!("the {} {database}.{name}", kind.to_lowercase()));
+            }
         }
     }
     Ok(())

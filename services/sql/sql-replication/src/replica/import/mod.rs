@@ -2,11 +2,14 @@
 
 pub mod accounts;
 pub mod copy;
+pub mod events;
+pub mod gaps;
 pub mod large_rows;
 pub mod literals;
 pub mod mariadb;
 pub mod plan;
 pub mod portable;
+pub mod privileges;
 pub mod programs;
 pub mod renames;
 pub mod semantics;

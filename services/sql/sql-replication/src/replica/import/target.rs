@@ -1,5 +1,6 @@
 //! What an import and a comparison need of the SQL engine.
 
+use super::accounts::Account;
 use super::programs::ProgramParts;
 use crate::binlog::text;
 use bytes::Bytes;
@@ -59,6 +60,12 @@ pub trait Target: Send {
         view: &'a TableName,
         definition: &'a str,
     ) -> BoxFuture<'a, Result<ViewFindings>>;
+    /// Finds what the accounts of the source at this address lack here.
+    fn inspect_accounts<'a>(
+        &'a mut self,
+        accounts: &'a [Account],
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<Gap>>>;
     /// Drops some tables and gives each key of `copies` to the table that is its value, all at once.
     fn replace_tables<'a>(
         &'a mut self,
@@ -79,6 +86,23 @@ pub struct ViewFindings {
     pub error: Option<String>,
     /// Why equal queries could look as different as these do.
     pub caveat: Option<String>,
+}
+
+/// What an account of the source lacks here.
+#[derive(Default)]
+pub struct Gap {
+    /// Its quoted name.
+    pub account: String,
+    /// Whether programs or views run as it.
+    pub is_definer: bool,
+    /// A clause that names it and says what it is needed for.
+    pub purpose: String,
+    /// Whether it is missing, and `COPY ACCOUNTS FROM REPLICATION SOURCE` creates it.
+    pub needs_copy: bool,
+    /// What else is wrong.
+    pub obstacles: Vec<String>,
+    /// The statements that remove those obstacles.
+    pub statements: Vec<String>,
 }
 
 /// The rows of a query with a small result. NULL is an empty text.
