@@ -101,13 +101,17 @@ fn snowflake(name: &str, recipe: Bytes) -> Result<Vec<String>, Failed> {
             ),
         )
     })?;
-    let alike = |known: &Layout| Layout { start_ms: layout.start_ms, ..*known } == layout;
+    // `BITS` and `START` replace everything else that a named layout has.
+    let alike =
+        |known: &Layout| (known.tick_ms, known.worker_last) == (layout.tick_ms, layout.worker_last);
     let known = Layout::NAMED.iter().find(|(_, known)| alike(known));
     let (word, _) = known.ok_or_else(|| {
         Failed::new(Exit::Usage, format!("the layout of ids of `{name}` has no name here"))
     })?;
-    let mut words = ["SNOWFLAKE", "LAYOUT", word, "START"].map(str::to_owned).to_vec();
-    words.push(layout.start_ms.to_string());
+    let mut words = ["SNOWFLAKE", "LAYOUT", word, "BITS"].map(str::to_owned).to_vec();
+    let bits = [layout.time_bits, layout.worker_bits, layout.sequence_bits];
+    words.extend(bits.map(|bits| bits.to_string()));
+    words.extend(["START".into(), layout.start_ms.to_string()]);
     match policy {
         Policy::Wait { max_ms } => words.extend(["WAIT".into(), max_ms.to_string()]),
         Policy::Borrow { max_ms } => words.extend(["BORROW".into(), max_ms.to_string()]),
@@ -125,8 +129,10 @@ mod tests {
         let words = |recipe: Recipe| snowflake("x", recipe.encode()).unwrap().join(" ");
         let layout = Layout { start_ms: 5, ..Layout::JAVASCRIPT };
         let recipe = Recipe { layout, policy: Policy::Wait { max_ms: 7 } };
-        assert_eq!(words(recipe), "SNOWFLAKE LAYOUT javascript START 5 WAIT 7");
-        assert!(words(Recipe::default()).starts_with("SNOWFLAKE LAYOUT snowflake START "));
+        assert_eq!(words(recipe), "SNOWFLAKE LAYOUT javascript BITS 38 7 8 START 5 WAIT 7");
+        let layout = Layout { time_bits: 40, worker_bits: 15, start_ms: 5, ..Layout::SONYFLAKE };
+        let recipe = Recipe { layout, policy: Policy::Fail };
+        assert_eq!(words(recipe), "SNOWFLAKE LAYOUT sonyflake BITS 40 15 8 START 5 FAIL");
         assert!(snowflake("x", Bytes::from_static(b"?")).is_err());
     }
 }
