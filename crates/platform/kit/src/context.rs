@@ -149,14 +149,15 @@ impl Context {
         self.host.hooks().gate()
     }
 
-    /// Runs `hook` on one node when a standby is promoted, before clients are admitted. It must raise
-    /// each counter whose numbers clients see, by the margin that it gets. It may run several times.
-    pub fn at_promotion<F>(&self, hook: impl Fn(u64) -> F + Send + Sync + 'static)
+    /// Runs `hook` on one node at the end of a restore, and when a standby is promoted. It must raise
+    /// each counter whose numbers clients see, by the margin that it gets. It may run several times,
+    /// and after a merge it runs while clients are served.
+    pub fn at_reopening<F>(&self, hook: impl Fn(u64) -> F + Send + Sync + 'static)
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
         let hook = Arc::new(move |margin| Box::pin(hook(margin)) as Later<_>);
-        self.host.hooks().add_promotion(self.service, hook);
+        self.host.hooks().add_reopening(self.service, hook);
     }
 
     /// The node's number.

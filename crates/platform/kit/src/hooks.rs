@@ -17,7 +17,7 @@ const STOP_STEP_MAX: Duration = Duration::from_secs(1);
 
 type Hook<T> = Arc<dyn Fn() -> Later<T> + Send + Sync>;
 type StopCheck = Arc<dyn Fn(u64) -> Later<Option<String>> + Send + Sync>;
-type Promotion = Arc<dyn Fn(u64) -> Later<Result<(), String>> + Send + Sync>;
+type Reopening = Arc<dyn Fn(u64) -> Later<Result<(), String>> + Send + Sync>;
 
 /// Finds out whether a service works on this node now.
 pub type Probe = Arc<dyn Fn() -> Later<Probed> + Send + Sync>;
@@ -58,7 +58,7 @@ struct Lists {
     probes: Vec<(&'static str, Probe)>,
     roles: Vec<(&'static str, Role)>,
     meters: Vec<Meter>,
-    promotions: Vec<(&'static str, Promotion)>,
+    reopenings: Vec<(&'static str, Reopening)>,
 }
 
 impl Probed {
@@ -96,17 +96,23 @@ impl Hooks {
         &self.gate
     }
 
-    /// Runs the services' parts of a promotion. The error names the first that has failed.
-    pub async fn promote(&self, margin: u64) -> Result<(), String> {
-        let promotions = self.lists().promotions.clone();
-        for (service, hook) in promotions {
+    /// The services that have a part in a restore or a promotion.
+    pub fn reopening_services(&self) -> Vec<&'static str> {
+        self.lists().reopenings.iter().map(|(service, _)| *service).collect()
+    }
+
+    /// Runs those parts for some services. The error names the first that has failed.
+    pub async fn reopen(&self, margin: u64, is_wanted: impl Fn(&str) -> bool) -> Result<(), String> {
+        let mut reopenings = self.lists().reopenings.clone();
+        reopenings.retain(|(service, _)| is_wanted(service));
+        for (service, hook) in reopenings {
             hook(margin).await.map_err(|why| format!("{service}: {why}"))?;
         }
         Ok(())
     }
 
-    pub(crate) fn add_promotion(&self, service: &'static str, hook: Promotion) {
-        self.lists().promotions.push((service, hook));
+    pub(crate) fn add_reopening(&self, service: &'static str, hook: Reopening) {
+        self.lists().reopenings.push((service, hook));
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

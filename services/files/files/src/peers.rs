@@ -17,7 +17,7 @@ pub fn start_store(context: &Context, options: Options) -> Result<Store, String>
     let db = context.for_maintenance().database().clone();
     let store = Store::start(db, Arc::new(links), disks, options);
     let promoted = store.clone();
-    context.at_promotion(move |_| {
+    context.at_reopening(move |_| {
         let store = promoted.clone();
         async move { store.promote().await.map_err(|error| error.to_string()) }
     });

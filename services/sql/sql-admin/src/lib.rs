@@ -15,14 +15,14 @@
 //! | `analyzer` | samples tables for the planner in the background |
 //! | `scheduler` | runs events |
 //! | `usage` | measures databases and tables for `underpin usage` |
-//! | `promotion` | skips ids when a standby is promoted |
+//! | `reopening` | skips ids after a restore or a promotion |
 
 mod accounts;
 mod analyzer;
 mod creators;
 mod information_schema;
 mod maintenance;
-mod promotion;
+mod reopening;
 pub mod replication;
 mod roles;
 mod scheduler;
@@ -48,11 +48,11 @@ use sql_query::schema::Table;
 use sql_types::{Context, Error, Result, Value};
 use std::sync::Arc;
 
-/// Starts the scheduler of events, and registers SQL for `underpin usage` and for promotions.
+/// Starts the scheduler of events, and registers SQL for `underpin usage` and for restores and promotions.
 pub fn start(engine: &Arc<Engine>) {
     scheduler::start(engine);
     usage::register(engine);
-    promotion::register(engine);
+    reopening::register(engine);
 }
 
 /// The engine's [`Administration`].

@@ -84,7 +84,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let observer = broker.clone();
     db.spawn(supervise("kafka-outages", move || sweeper::outages(observer.clone())));
     let own = db.clone();
-    context.at_promotion(move |margin| stored::skip_producer_ids(own.clone(), margin));
+    context.at_reopening(move |margin| stored::skip_producer_ids(own.clone(), margin));
     let serve: StreamHandler =
         Arc::new(move |stream, client| Box::pin(connection::serve(broker.clone(), stream, client)));
     Ok(Started { streams: vec![(LISTENER.name, serve)], ..Started::default() })

@@ -31,7 +31,7 @@ pub const RESTORE: &[Rule] = &[Rule::Mixed(Mixed {
 pub const PRODUCER_IDS: &str = "producer_ids";
 const FORMAT: i8 = 1;
 
-/// Producers of the lost primary go on with ids that its standby has never heard of.
+/// Producers of the old cluster go on with ids that its backup or its standby has never heard of.
 pub async fn skip_producer_ids(db: Database, margin: u64) -> Result<(), String> {
     let skipped = db.add(&KAFKA, PRODUCER_IDS, margin.try_into().unwrap_or(i64::MAX)).await;
     skipped.map(drop).map_err(|error| error.to_string())

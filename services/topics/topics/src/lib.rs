@@ -109,7 +109,7 @@ fn start(context: &Context) -> std::result::Result<Started, String> {
     probe::register(context, &topics);
     usage::register(context, &topics);
     let http = http::routes(context, &topics).layer(axum::Extension(history));
-    context.at_promotion(move |_| {
+    context.at_reopening(move |_| {
         let topics = topics.clone();
         async move { topics.catalog().provision_all().await.map_err(|error| error.to_string()) }
     });

@@ -176,6 +176,11 @@ impl Identity {
             && !guard.users().any(is_open)
     }
 
+    /// Whether it may raise the tree's zxid, as a restore and a promotion do.
+    pub(super) fn may_raise_zxid(&self, guard: &Guard) -> bool {
+        self.http && self.user(guard).is_some_and(|user| user.is_administrator())
+    }
+
     /// Whether it is some user, if only `default` without a login.
     pub(super) fn is_admitted(&self, guard: &Guard) -> bool {
         guard.knows() && self.user(guard).is_some()

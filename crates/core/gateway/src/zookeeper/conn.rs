@@ -406,9 +406,7 @@ impl Conn {
                 self.stage = Stage::Ending;
                 (Format::Close(xid), Call::Command(Command::Close { session, at }))
             }
-            Ok(request::Request::RaiseZxid(least))
-                if self.who.http && shared.options.policy.is_closed() =>
-            {
+            Ok(request::Request::RaiseZxid(least)) if self.who.may_raise_zxid(&shared.guard) => {
                 (Format::Plain(xid), Call::Command(Command::RaiseZxid(least)))
             }
             Ok(request::Request::RaiseZxid(_)) => (Format::Refused(xid, Error::NoAuth), here),

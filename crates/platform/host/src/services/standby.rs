@@ -4,7 +4,8 @@
 //! from time to time. A file keeps it over a restart, so that a closed node is never open for a moment.
 //!
 //! `PUT /v1/standby` takes `{"from": "standby", "to": "promoting"}`, and names the nodes that have not
-//! confirmed. With a `margin`, it then runs the services' parts of a promotion.
+//! confirmed. With a `margin`, the services then raise their counters: all of them, or those that
+//! `services` names. A restore asks for that from `open` to `open`.
 
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
@@ -259,7 +260,8 @@ fn unavailable(why: impl std::fmt::Display) -> Response {
 
 async fn show(Shared(keeper): Shared<Arc<Keeper>>, head: Parts) -> Result<Json<Value>, Response> {
     keeper.administrator(&head).await?;
-    Ok(Json(json!({"state": keeper.read().await.map_err(unavailable)?.name()})))
+    let state = keeper.read().await.map_err(unavailable)?;
+    Ok(Json(json!({"state": state.name(), "services": keeper.host.hooks().reopening_services()})))
 }
 
 async fn change(
@@ -285,8 +287,10 @@ async fn change(
     }
     keeper.read().await.map_err(unavailable)?;
     let unconfirmed = keeper.announce(to).await;
-    if let (State::Opening, Some(margin)) = (to, asked["margin"].as_u64()) {
-        keeper.host.hooks().promote(margin).await.map_err(unavailable)?;
+    if let (State::Opening | State::Open, Some(margin)) = (to, asked["margin"].as_u64()) {
+        let named = asked["services"].as_array();
+        let is_named = |service: &str| named.is_none_or(|all| all.iter().any(|it| it == service));
+        keeper.host.hooks().reopen(margin, is_named).await.map_err(unavailable)?;
     }
     Ok(Json(json!({"state": to.name(), "unconfirmed": unconfirmed})))
 }

@@ -59,6 +59,7 @@ pub use run::run;
 pub use status::forget;
 pub use transactions::{Scan, TakeRow, TakeTransaction, TransactionLog};
 
+use crate::backup::counters::Margin;
 use crate::backup::{ConnectArgs, Only};
 use cmdline::connect::duration;
 use jiff::Timestamp;
@@ -115,6 +116,8 @@ pub struct Restore {
     /// lacks the key that has sealed them
     #[arg(long, conflicts_with = "only")]
     without_secrets: bool,
+    #[command(flatten)]
+    margin: Margin,
     #[command(flatten)]
     only: Only,
     #[command(flatten)]

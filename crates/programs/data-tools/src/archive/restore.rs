@@ -87,9 +87,9 @@ pub fn restore(args: &Restore, hooks: &Hooks, start_node: StartNode, log: &Trans
     let has_users = state.catalog.keys().any(|name| matches!(name, Name::Part { kind: USERS, .. }));
     let mut source = point();
     (source.stopped_at, source.journal) = (stopped_at.unwrap_or_default(), Some(journal));
-    let (size, flags) = (size(&state), args.connect.flags());
+    let (size, flags, margin) = (size(&state), args.connect.flags(), args.margin.after_loss());
     let contents =
-        Contents { buckets, has_users, size, is_temporary: false, without_secrets, flags };
+        Contents { buckets, has_users, size, is_temporary: false, without_secrets, flags, margin };
     target.load(&mut source, &contents, kept)?;
     Saved::except(source.left_out).whole()
 }
@@ -125,7 +125,8 @@ fn restore_one(
         replay.as_ref().map_or(Ok(()), |replay| replay.run(node, options))
     };
     let (mut source, cluster) = (PointSource::new(archive, &state, hooks), (&args.connect, hooks));
-    args.only.restore((&mut source, size(&state)), attempt, cluster, (start_node, &amend))?;
+    let node = (start_node, args.margin.after_loss());
+    args.only.restore((&mut source, size(&state)), attempt, cluster, node, &amend)?;
     Saved::except(source.left_out).whole()
 }
 

@@ -10,7 +10,7 @@ use kit::extract::Kind;
 use kit::handle::db::Bucket;
 use kit::paused::Work;
 use kit::restore::{Conflicts, Mixed, Role, Rule, Whole};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The leases of all services' elections. Replacing one would end it while its holder relies on it.
 /// The rows below `local/` say what was begun in one cluster, and must not go on in another.
@@ -27,6 +27,8 @@ pub struct Hooks {
     /// Those that are not left out.
     rules: Vec<&'static Rule>,
     left_out: Vec<&'static Whole>,
+    /// The flag of each [`Whole`], with the name of its service.
+    wholes: Vec<(&'static str, &'static str)>,
     producers: Vec<Producers>,
     kinds: Vec<&'static Kind>,
     secrets: Vec<&'static kit::secrets::Row>,
@@ -68,7 +70,11 @@ impl Hooks {
         let producers = services.iter().filter_map(|service| service.producers).collect();
         let kinds = services.iter().filter_map(|service| service.extract).collect();
         let secrets = services.iter().flat_map(|service| service.secrets).collect();
-        Hooks { backups, rules, left_out, producers, kinds, secrets }
+        let wholes_of = |Service { name, restore, .. }: &Service| {
+            Vec::from_iter(restore.iter().filter_map(as_whole).map(|whole| (whole.flag, *name)))
+        };
+        let wholes = services.iter().flat_map(wholes_of).collect();
+        Hooks { backups, rules, left_out, wholes, producers, kinds, secrets }
     }
 
     /// The flags that are set.
@@ -119,6 +125,12 @@ impl Hooks {
     /// The linked buckets that this one is among.
     pub(crate) fn whole(&self, bucket: &str) -> Option<&'static Whole> {
         self.rules().filter_map(as_whole).find(|whole| includes(whole, bucket))
+    }
+
+    /// Whether a restore that has stored the linked rows of these flags has given a service its
+    /// numbers. One without linked rows counts as restored.
+    pub(crate) fn is_restored(&self, service: &str, linked: &BTreeSet<&str>) -> bool {
+        self.wholes.iter().all(|(flag, owner)| *owner != service || linked.contains(flag))
     }
 
     /// What tells the roles of this bucket's rows, if they can be mixed and are not all data.

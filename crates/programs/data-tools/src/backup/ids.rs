@@ -1,14 +1,11 @@
-//! Namespaces of ids.
-//!
-//! What was given out after the backup is not in it. Snowflake ids are unique all the same: their time has
-//! moved on, and the cluster's epoch, which is a part of them, is raised. Numbers of ranges go on where they
-//! were, and whoever took some after the backup has to say so.
+//! Saves namespaces of ids, and creates them again. Their [counters](super::counters) are raised apart.
 
 use super::file::{Ids, Namespace, Part};
 use base::Bytes;
 use client::snowflake::{Layout, Policy, Recipe};
 use client::{Client, Command, Error, Value};
-use kit::cli::report::{Exit, Failed, say};
+use cmdline::Done;
+use kit::cli::report::{Exit, Failed};
 
 /// Copies all namespaces.
 pub fn save(client: &mut Client) -> Result<Vec<Part>, Failed> {
@@ -38,55 +35,27 @@ fn ids(client: &mut Client, name: &str) -> Result<Ids, Failed> {
     Ok(Ids::Snowflake { recipe, epoch: number(&supply, "epoch") as u32 })
 }
 
-/// Makes a namespace as it was, and tells the user where its numbers go on.
-pub fn load(client: &mut Client, namespace: Namespace) -> Result<(), Failed> {
-    let name = namespace.name.clone();
-    if let Some(next) = make(client, namespace)? {
-        say(&format!(
-            "ids of `{name}` continue from {next}; if some were taken after the backup, skip \
-             them: ID.SKIP {name} NUMBER"
-        ));
-    }
-    Ok(())
-}
-
-/// Makes a namespace as it was. For one of ranges, it returns the next number.
-pub fn make(client: &mut Client, namespace: Namespace) -> Result<Option<i64>, Failed> {
-    let name = namespace.name;
+/// Creates a namespace as it was. One of ranges that exists stays, whatever its settings are.
+pub fn create(client: &mut Client, Namespace { name, ids }: &Namespace) -> Done {
     let mut words = vec!["ID.CREATE".to_owned(), name.clone()];
-    match &namespace.ids {
+    match ids {
         Ids::Ranges { next, strict } => {
             words.extend(["RANGES".into(), "FIRST".into(), next.to_string()]);
             words.extend(strict.then(|| "STRICT".to_owned()));
         }
-        Ids::Snowflake { recipe, .. } => words.extend(snowflake(&name, recipe.clone())?),
+        Ids::Snowflake { recipe, .. } => words.extend(snowflake(name, recipe.clone())?),
     }
-    let created = client.call(&Command::repeatable(words));
-    match (created, namespace.ids) {
-        (Ok(_), Ids::Snowflake { epoch, .. }) => raise(client, epoch).map(|()| None),
-        // There may be one that began elsewhere: it goes on behind both.
-        (Ok(_) | Err(Error::Refused { .. }), Ids::Ranges { next, .. }) => {
-            let skip = ["ID.SKIP".to_owned(), name.clone(), next.to_string()];
-            client.call(&Command::repeatable(skip)).map_err(Failed::call)?;
-            let info = client.call(&Command::read(["ID.INFO", &name])).map_err(Failed::call)?;
-            Ok(Some(info.get("next").and_then(Value::integer).unwrap_or_default()))
-        }
-        (Err(error), _) => {
-            Err(Failed::call(error).line("about", format!("the namespace `{name}` of ids")))
-        }
+    match (client.call(&Command::repeatable(words)), ids) {
+        (Ok(_), _) | (Err(Error::Refused { .. }), Ids::Ranges { .. }) => Ok(()),
+        (Err(error), _) => Err(Failed::call(error)),
     }
 }
 
-/// Ids from now on have another epoch than those that were made after the backup.
-fn raise(client: &mut Client, epoch: u32) -> Result<(), Failed> {
-    let next = (epoch + 1).to_string();
-    match client.call(&Command::repeatable(["ID.EPOCH", &next])) {
-        Ok(_) => Ok(()),
-        Err(Error::Refused { .. }) => {
-            say("the epoch of ids cannot be raised further: make sure that the old cluster \
-                 generates no more");
-            Ok(())
-        }
+/// The next number of a namespace of ranges, if the cluster has that.
+pub fn next_number(client: &mut Client, name: &str) -> Result<Option<u64>, Failed> {
+    match client.call(&Command::read(["ID.INFO", name])) {
+        Ok(info) => Ok(info.get("next").and_then(Value::integer).map(i64::cast_unsigned)),
+        Err(Error::Refused { .. }) => Ok(None),
         Err(error) => Err(Failed::call(error)),
     }
 }

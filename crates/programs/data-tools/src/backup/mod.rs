@@ -4,7 +4,7 @@
 //! [`settings`] and the tree, as of one [`cut`]; only [`buckets`] without a leader are read afterwards. Services add what
 //! they keep outside of buckets through their [`Hooks`]. [`file`] says how it is written. A
 //! [`restore`](mod@restore) first compares it with the cluster ([`merge`]), and then stores it in its
-//! [`target`], or [`only`] one thing of it.
+//! [`target`], or [`only`] one thing of it, and raises its [`counters`].
 
 mod absent;
 mod batches;
@@ -13,6 +13,7 @@ mod cipher;
 pub(crate) mod claim;
 pub(crate) mod clock;
 mod concurrent;
+pub(crate) mod counters;
 pub(crate) mod cut;
 pub(crate) mod file;
 pub(crate) mod functions;
@@ -29,6 +30,7 @@ mod once;
 mod only;
 mod only_keys;
 mod paused;
+pub(crate) mod refusals;
 mod remainder;
 mod restore;
 pub(crate) mod resume;
@@ -113,6 +115,8 @@ pub struct Restore {
     /// lacks the key that has sealed them
     #[arg(long, conflicts_with = "only")]
     without_secrets: bool,
+    #[command(flatten)]
+    margin: counters::Margin,
     #[command(flatten)]
     only: Only,
     #[command(flatten)]
@@ -222,6 +226,8 @@ pub fn run(args: &Args, hooks: &Hooks) -> Done {
     let options = args.connect.reading_options()?;
     crate::archive::standby::refuse_standby(&options)?;
     let mut client = Client::new(options.clone());
+    // A restore compares the backup's time with its own cluster's. A user may lack the right to ask.
+    drop(clock::follow(&mut client));
     let (began_ms, head) = (now_ms(), head(&mut client)?);
     let conclude = |saved: keys::Saved| saved.whole().map(|()| note_time(&options, began_ms));
     if args.file == Path::new("-") {

@@ -11,7 +11,7 @@
 use super::file::{Node, Part, count_keys};
 use super::journal::{DAY, RestoreJournal};
 use super::target::{Contents, Item, Mode, Origin, Source, Target, backup_name};
-use super::{ConnectArgs, Hooks, only_keys, tree, tree_restore};
+use super::{ConnectArgs, Hooks, counters, only_keys, tree, tree_restore};
 use client::Options;
 use client::tree::{self as znodes, Acl, TreeError, code};
 use cmdline::Done;
@@ -20,6 +20,7 @@ use cmdline::session::Session;
 use kit::cli::report::{Exit, Failed, put, say};
 use kit::extract::{Kind, Method, Reader, Request, TemporaryNode};
 use kit::restore::UNFINISHED;
+use kit::standby::State;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -113,6 +114,11 @@ impl Only {
         self.only.as_deref().and_then(|only| only.split_once(':')).is_some_and(|it| it.0 == kind)
     }
 
+    /// The name of the thing, without its kind.
+    pub(crate) fn name(&self) -> &str {
+        self.only.as_deref().and_then(|only| only.split_once(':')).map_or("", |it| it.1)
+    }
+
     /// Looks for an interrupted run with the same flags.
     pub(crate) fn attempt(&self, options: &Options) -> Result<Attempt, Failed> {
         let key = format!("only/{}", json!([self.only, self.new_name, self.overwrite]));
@@ -120,16 +126,17 @@ impl Only {
         Ok(Attempt { journal, entry: entry.unwrap_or_default(), is_continued: false })
     }
 
-    /// Restores it from a source of this size.
+    /// Restores it from a source of this size. The counters of a temporary node skip the margin.
     pub(crate) fn restore(
         &self,
         (source, size): (&mut dyn Source, Option<u64>),
         mut attempt: Attempt,
         cluster: (&ConnectArgs, &Hooks),
-        node: (StartNode, Amend),
+        node: (StartNode, u64),
+        amend: Amend,
     ) -> Done {
         let source = &mut Shown { source, progress: Some(Progress::new("read", size)), read: 0 };
-        let result = self.store(source, &mut attempt, cluster, node);
+        let result = self.store(source, &mut attempt, cluster, node, amend);
         attempt.end(result)
     }
 
@@ -139,7 +146,8 @@ impl Only {
         source: &mut dyn Source,
         attempt: &mut Attempt,
         (connect, hooks): (&ConnectArgs, &Hooks),
-        (start_node, amend): (StartNode, Amend),
+        (start_node, margin): (StartNode, u64),
+        amend: Amend,
     ) -> Result<String, Failed> {
         let only = self.only.as_deref().unwrap_or_default();
         let (kind, name) = only.split_once(':').filter(|it| !it.1.is_empty()).unwrap_or_default();
@@ -163,7 +171,10 @@ impl Only {
                 Method::Copy(copy) => {
                     let (mut copy, mut done) = (Some(copy), String::new());
                     start_node(&mut |node| {
-                        amend(node, fill(node, &mut OfKind::new(source, kind), hooks)?)?;
+                        let options = fill(node, &mut OfKind::new(source, kind), hooks)?;
+                        amend(node, options.clone())?;
+                        let session = Session::new(options);
+                        counters::raise_in_services(&session, State::Open, None, margin)?;
                         done = copy.take().expect("it is called once")(node)?;
                         Ok(())
                     })?;

@@ -67,7 +67,8 @@ fn restore_one(
 ) -> Done {
     let mut attempt = args.only.attempt(&args.connect.options()?)?;
     attempt.choose(cluster, *time_ms)?;
-    args.only.restore(source, attempt, (&args.connect, hooks), (start_node, &|_, _| Ok(())))
+    let node = (start_node, args.margin.after_loss());
+    args.only.restore(source, attempt, (&args.connect, hooks), node, &|_, _| Ok(()))
 }
 
 fn open_target<'a>(
@@ -98,7 +99,8 @@ fn open_target<'a>(
 /// A stream can be read only once, so what the comparison reads is kept in a temporary file.
 fn restore_stream(args: &Restore, hooks: &Hooks, start: StartNode, mut stream: impl Read) -> Done {
     let (without_secrets, flags) = (args.without_secrets, args.connect.flags());
-    let contents = Contents { without_secrets, flags, ..Contents::default() };
+    let margin = args.margin.after_loss();
+    let contents = Contents { without_secrets, flags, margin, ..Contents::default() };
     let mut beginning = Vec::new();
     if args.check {
         return check(args, hooks, &mut open(args, hooks, stream)?.input, None).map(drop);
@@ -266,8 +268,8 @@ fn check<'a, R: Read>(
     size: Option<u64>,
 ) -> Result<(Contents, Secrets<'a>), Failed> {
     let (path, without_secrets) = (&args.file, args.without_secrets);
-    let flags = args.connect.flags();
-    let mut contents = Contents { size, without_secrets, flags, ..Contents::default() };
+    let (flags, margin) = (args.connect.flags(), args.margin.after_loss());
+    let mut contents = Contents { size, without_secrets, flags, margin, ..Contents::default() };
     let mut secrets = Secrets::new(hooks, !args.connect.without_users);
     let mut service_bytes = BTreeMap::<u8, u64>::new();
     let mut progress = Progress::new("checked", size);

@@ -3,14 +3,16 @@
 use super::absent::IfNoneMatch;
 use super::claim::Claim;
 use super::concurrent::Begun;
+use super::counters::{self, Reopening};
 use super::file::{Bucket, Key, Node, Part, count_keys};
 use super::leftovers::Missing;
 use super::merge::{Comparison, Kept};
 use super::paused::Paused;
+use super::refusals::Refusals;
 use super::rows::SystemBuckets;
 use super::secrets::Secrets;
 use super::{
-    Hooks, Writing, batches, buckets, functions, ids, keys, resume, rows, settings, sliced, tree,
+    Hooks, Writing, batches, buckets, cluster_id, functions, keys, resume, rows, settings, sliced, tree,
     tree_restore, users,
 };
 use base::Bytes;
@@ -20,8 +22,9 @@ use cmdline::Done;
 use cmdline::progress::Progress;
 use cmdline::session::Session;
 use kit::backup::Rows;
-use kit::cli::report::{Exit, Failed, print, say};
+use kit::cli::report::{Exit, Failed, say};
 use kit::restore::{Link, Role};
+use kit::standby::State;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where a restore reads from: the head, all buckets, their keys, and then the rest.
@@ -116,6 +119,8 @@ pub struct Contents {
     pub without_secrets: bool,
     /// The flags with which another command reaches the cluster.
     pub flags: String,
+    /// How many numbers its counters skip.
+    pub margin: u64,
 }
 
 /// Shows the rows of the system buckets to the comparison. They are all in the snapshot, with
@@ -158,6 +163,8 @@ pub struct Target<'a> {
     backup: Bytes,
     /// By the flags of their services.
     claims: BTreeMap<&'static str, Claim>,
+    /// The flags of the services for which the backup has linked rows.
+    linked: BTreeSet<&'static str>,
     /// The rows that must follow the services' blocks.
     deferred: BTreeMap<u32, Vec<Key>>,
     begun: Begun,
@@ -182,7 +189,7 @@ impl<'a> Target<'a> {
             _ => Comparison::begin(&options, hooks, origin)?,
         };
         let (client, session) = (Client::new(options.clone()), Session::new(options.clone()));
-        let (backup, claims, deferred, begun, paused, missing) = Default::default();
+        let (backup, claims, linked, deferred, begun, paused, missing) = Default::default();
         let target = Target {
             mode,
             origin,
@@ -194,6 +201,7 @@ impl<'a> Target<'a> {
             session,
             backup,
             claims,
+            linked,
             deferred,
             begun,
             paused,
@@ -240,6 +248,11 @@ impl<'a> Target<'a> {
         if contents.has_users && self.with_users {
             users::check_allowed(&mut self.client)?;
         }
+        // The counters of a temporary node are raised once it has been amended.
+        let with_tree = self.tree_access.is_some();
+        let check = || counters::services(&self.session, with_tree);
+        let mut services = if contents.is_temporary { Vec::new() } else { check()? };
+        let (mut origin, mut namespaces) = (Default::default(), Vec::new());
         let is_in_use = is_merge && !contents.is_temporary;
         let in_use = is_in_use.then(|| settings::in_use(&self.writing.options)).transpose()?;
         let mut saved_settings = None;
@@ -262,7 +275,10 @@ impl<'a> Target<'a> {
             }
             let mut count = 0;
             match part {
-                Part::Head { cluster, unix_ms, .. } => self.backup = backup_name(&cluster, unix_ms),
+                Part::Head { cluster, unix_ms, .. } => {
+                    self.backup = backup_name(&cluster, unix_ms);
+                    origin = (cluster, unix_ms);
+                }
                 Part::Bucket(it) if hooks.leaves_out(&it.name) => skipped.push(it.number),
                 Part::Bucket(bucket) => self.make_bucket(bucket, !contents.buckets.is_empty())?,
                 Part::Keys { database, .. } if skipped.contains(&database) => {}
@@ -281,9 +297,7 @@ impl<'a> Target<'a> {
                 Part::Users(lines) => users.extend(lines),
                 Part::Settings(all) => saved_settings = Some(all),
                 Part::Library(source) => functions::load(&mut self.client, source, is_merge)?,
-                Part::Namespace(namespace) => {
-                    refused.defer(Exit::Usage, ids::load(&mut self.client, namespace))?;
-                }
+                Part::Namespace(namespace) => namespaces.push(namespace),
                 Part::Nodes(some) => nodes.extend(some),
                 Part::End(_) => {}
             }
@@ -298,6 +312,16 @@ impl<'a> Target<'a> {
         if self.mode != Mode::Resume(Stage::Finishing) {
             self.write_deferred(&kinds, &kept)?;
             refused.0.extend(self.paused.end(&mut self.writing, &kept)?);
+            if !contents.is_temporary {
+                let (cluster, saved_ms) = origin;
+                let reopening = Reopening {
+                    margin: contents.margin,
+                    lead_ms: counters::lead_of_backup(&mut self.client, saved_ms)?,
+                    with_tree,
+                    is_into_origin: is_merge && cluster_id(&mut self.client)? == cluster,
+                };
+                reopening.raise_in_core(&self.writing.options, namespaces, &mut refused)?;
+            }
             // An archive has its blocks in any order.
             nodes.sort_by(|a, b| a.path.cmp(&b.path));
             self.make_nodes(&nodes, &mut refused)?;
@@ -310,7 +334,9 @@ impl<'a> Target<'a> {
         let missing = std::mem::take(&mut self.missing);
         // The restored users may take the right to read this away.
         let paused = resume::advice(&self.writing.options, &contents.flags)?;
-        self.finish(source, &users)?;
+        // The cluster may have tables of its own, whose counters have not gone back.
+        services.retain(|service| hooks.is_restored(service, &self.linked));
+        self.finish(source, (&services, contents.margin), &users)?;
         missing.iter().for_each(Missing::wait_for_caches);
         if contents.is_temporary {
             progress.clear()
@@ -386,6 +412,9 @@ impl<'a> Target<'a> {
         rows.retain(|row| !self.missing.iter().any(|missing| missing.is_stale(&name, &row.key)));
         kept.remove_from(&name, &mut rows)?;
         if let Some(whole) = self.hooks.whole(&name) {
+            if rows.iter().any(|row| rows::link(whole, &name, &row.key) == Link::Linked) {
+                self.linked.insert(whole.flag);
+            }
             if self.mode == Mode::Resume(Stage::Finishing)
                 && SystemBuckets::list(&self.writing.options)?.unfinished(whole)?.is_none()
             {
@@ -457,9 +486,17 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    fn finish(mut self, source: &mut dyn Source, users: &[Bytes]) -> Done {
+    fn finish(
+        mut self,
+        source: &mut dyn Source,
+        (services, margin): (&[String], u64),
+        users: &[Bytes],
+    ) -> Done {
         source.reach(Stage::Finishing)?;
         self.claims.into_values().try_for_each(Claim::finish)?;
+        if !services.is_empty() {
+            counters::raise_in_services(&self.session, State::Open, Some(services), margin)?;
+        }
         if users.is_empty() || !self.with_users {
             return source.reach(Stage::Finished);
         }
@@ -470,39 +507,6 @@ impl<'a> Target<'a> {
             say(&format!("warning: all is restored, but the journal stays: {}", failed.what));
         }
         Ok(())
-    }
-}
-
-/// What cannot be merged, and shows only while it is stored: a namespace of another kind, other
-/// records at the same offsets, or what clients have written meanwhile. No repeat would get past it,
-/// and the claims must end. So the restore goes on, and fails at its end.
-#[derive(Default)]
-struct Refusals(Vec<Failed>);
-
-impl Refusals {
-    /// Keeps a failure with this exit code for the end, and returns any other.
-    fn defer(&mut self, exit: Exit, result: Done) -> Done {
-        match result {
-            Err(failed) if failed.exit == exit => {
-                if self.0.iter().all(|known| known.what != failed.what) {
-                    self.0.push(failed);
-                }
-                Ok(())
-            }
-            result => result,
-        }
-    }
-
-    fn report(mut self) -> Done {
-        let Some(last) = self.0.pop() else { return Ok(()) };
-        Err(last.line("note", "the other data was restored"))
-    }
-}
-
-/// Prints those that were not returned, also if another failure has ended the restore.
-impl Drop for Refusals {
-    fn drop(&mut self) {
-        self.0.iter().for_each(print);
     }
 }
 

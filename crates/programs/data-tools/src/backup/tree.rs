@@ -26,6 +26,12 @@ pub struct Access {
 const ADMINISTRATOR: &str = "underpin-administrator";
 
 impl Access {
+    /// The way of an administrator, which is the only one into a closed cluster.
+    pub fn over_http(options: &Options) -> Access {
+        let (through_http, timeout) = (Some(options.clone()), options.timeout);
+        Access { through_http, endpoints: Vec::new(), proofs: Vec::new(), timeout }
+    }
+
     /// Fails if an endpoint belongs to another cluster, or to a real ZooKeeper.
     pub fn check_cluster(&self, cluster: &str) -> Result<(), Failed> {
         for endpoint in &self.endpoints {

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The services' parts of a promotion visit every table and topic.
-const CHANGE_MAX: Duration = Duration::from_secs(600);
+/// A node waits for the others to confirm a change.
+const CHANGE_MAX: Duration = Duration::from_secs(60);
 
 /// How far a standby has come. The nodes show `location`, the point's `began_ms`, `failure`
 /// and `stale`.
@@ -113,9 +113,8 @@ pub fn state(session: &Session) -> Result<State, Failed> {
 pub fn change(
     session: &Session,
     (from, to): (State, State),
-    margin: Option<u64>,
 ) -> Result<Vec<u64>, Failed> {
-    let body = json!({"from": from.name(), "to": to.name(), "margin": margin});
+    let body = json!({"from": from.name(), "to": to.name()});
     let answer = session.json("PUT", PATH, Some(&body), CHANGE_MAX)?.json()?;
     Ok(answer["unconfirmed"].as_array().into_iter().flatten().filter_map(Value::as_u64).collect())
 }

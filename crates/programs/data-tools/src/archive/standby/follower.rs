@@ -97,19 +97,13 @@ fn begin(options: &Options, hooks: &Hooks, primary: &str) -> Done {
         return Err(Failed::new(Exit::Conflict, "this is the cluster that writes the archive")
             .help("give the standby's address with --endpoint"));
     }
-    check_empty(options, Some(&mut tree_access(options).open()?), Origin::Standby)?;
+    check_empty(options, Some(&mut tree::Access::over_http(options).open()?), Origin::Standby)?;
     let existing = buckets::with_system(&mut client)?;
     buckets::check_free(options, hooks, &existing, (false, Origin::Standby))?;
     // A promotion that was interrupted at its very end has left this.
     RestoreJournal::open(options, PROGRESS, None)?.0.remove()?;
     let session = Session::new(options.clone());
-    cluster::change(&session, (Standing::Open, Standing::Standby), None).map(drop)
-}
-
-/// A closed cluster serves its tree only over HTTP.
-pub fn tree_access(options: &Options) -> tree::Access {
-    let (through_http, timeout) = (Some(options.clone()), options.timeout);
-    tree::Access { through_http, endpoints: Vec::new(), proofs: Vec::new(), timeout }
+    cluster::change(&session, (Standing::Open, Standing::Standby)).map(drop)
 }
 
 impl<'a> Follower<'a> {

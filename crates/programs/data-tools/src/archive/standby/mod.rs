@@ -26,6 +26,7 @@ pub(super) use primary::Fencing;
 
 use super::LocationArgs;
 use crate::backup::Hooks;
+use crate::backup::counters::Margin;
 use cmdline::Done;
 use cmdline::connect::Connect;
 
@@ -71,10 +72,8 @@ pub struct Promote {
     /// other systems is paused
     #[arg(long, conflicts_with = "primary_is_lost")]
     drill: bool,
-    /// How many numbers are skipped in each range of IDs, AUTO_INCREMENT column and Kafka's producer
-    /// ids [default: 1000000, or 0 after a switchover]
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(..=1 << 40))]
-    margin: Option<u64>,
+    #[command(flatten)]
+    margin: Margin,
     /// If a later point is damaged, give it up with all that follow it
     #[arg(long)]
     skip_damaged: bool,

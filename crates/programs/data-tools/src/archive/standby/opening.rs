@@ -4,26 +4,23 @@
 //! is also what the next point may still take back, and what has numbers that clients have seen.
 
 use super::cluster::Promotion;
-use super::follower::{Follower, tree_access};
+use super::follower::Follower;
 use super::plan::{Step, settled};
 use crate::archive::catalog::Name;
 use crate::archive::restore::PointSource;
 use crate::archive::store::State;
-use crate::backup::file::{Ids, Part};
+use crate::backup::counters::Reopening;
+use crate::backup::file::Part;
+use crate::backup::refusals::Refusals;
 use crate::backup::rows::SystemBuckets;
 use crate::backup::secrets::Secrets;
 use crate::backup::target::{Item, Source, backup_name};
-use crate::backup::{claim, functions, ids, now_ms, resume, settings, tree, tree_restore, users};
+use crate::backup::{claim, functions, now_ms, resume, settings, tree, tree_restore, users};
 use base::Bytes;
 use client::Client;
 use cmdline::Done;
 use kit::cli::report::{Exit, Failed, say};
-use kit::cli::units::duration;
 use kit::restore::{Rule, UNFINISHED};
-use std::time::Duration;
-
-/// As in ZooKeeper, the upper half of a zxid is an epoch. It counts the seconds since 2020.
-const ZXID_START_MS: u64 = 1_577_836_800_000;
 
 pub fn last_point(follower: &mut Follower) -> Result<State, Failed> {
     let none = || Failed::new(Exit::Conflict, "the standby has no whole point");
@@ -31,7 +28,7 @@ pub fn last_point(follower: &mut Follower) -> Result<State, Failed> {
 }
 
 /// Everything but the user who runs the command. It can be repeated.
-pub fn store_rest(follower: &mut Follower, margin: u64) -> Done {
+pub fn store_rest(follower: &mut Follower, margin: u64, refused: &mut Refusals) -> Done {
     let state = last_point(follower)?;
     state.point.warn();
     store_bookkeeping(follower, &state)?;
@@ -46,26 +43,22 @@ pub fn store_rest(follower: &mut Follower, margin: u64) -> Done {
     if follower.record.promotion == Some(Promotion::Drill) {
         pause_work(follower, &state)?;
     }
-    let (mut client, mut nodes) = (Client::new(follower.options.clone()), Vec::new());
+    let mut client = Client::new(follower.options.clone());
+    let (mut namespaces, mut nodes) = (Vec::new(), Vec::new());
     let mut source = PointSource::new(follower.archive, &state, follower.hooks);
     while let Some(part) = source.next(&|item| matches!(item, Item::Settings | Item::Rest))? {
         match part {
             Part::Library(library) => functions::load(&mut client, library, true)?,
-            Part::Namespace(mut namespace) => {
-                if let Ids::Ranges { next, .. } = &mut namespace.ids {
-                    *next += margin.min((i64::MAX as u64).saturating_sub(*next) / 2);
-                }
-                ids::make(&mut client, namespace)?;
-            }
+            Part::Namespace(namespace) => namespaces.push(namespace),
             Part::Nodes(some) => nodes.extend(some),
             Part::Settings(saved) => settings::load(&mut client, &saved, None)?,
             _ => {}
         }
     }
-    await_primary_time(follower, state.point.ended_ms);
-    let mut tree = tree_access(follower.options).open()?;
-    let epoch = now_ms().saturating_sub(ZXID_START_MS) / 1_000;
-    tree.raise_zxid((epoch << 32).cast_signed()).map_err(|error| tree::failed("/", error))?;
+    let lead_ms = follower.record.lead_ms.max(state.point.ended_ms.saturating_sub(now_ms()));
+    let reopening = Reopening { margin, lead_ms, with_tree: true, is_into_origin: false };
+    reopening.raise_in_core(follower.options, namespaces, refused)?;
+    let tree = tree::Access::over_http(follower.options).open()?;
     nodes.sort_by(|a, b| a.path.cmp(&b.path));
     let name = backup_name(&state.point.cluster, state.point.ended_ms);
     tree_restore::restore(tree, &name, &nodes, true)?.denied.map_or(Ok(()), Err)?;
@@ -139,13 +132,4 @@ fn store_users(follower: &Follower, state: &State, is_own: bool) -> Done {
     let name = own.map_or(state::users::DEFAULT, str::as_bytes);
     lines.retain(|line| state::users::words(line).get(1).is_none_or(|it| (*it == name) == is_own));
     users::load(&mut Client::new(follower.options.clone()), &lines, own, true)
-}
-
-/// Fencing tokens and versions are times. If the primary's clocks were ahead, this waits for as long.
-fn await_primary_time(follower: &Follower, ended_ms: u64) {
-    let lead_ms = follower.record.lead_ms.max(ended_ms.saturating_sub(now_ms()));
-    if lead_ms > 0 {
-        say(&format!("waiting {}, by which the primary's clocks were ahead", duration(lead_ms)));
-        std::thread::sleep(Duration::from_millis(lead_ms));
-    }
 }

@@ -70,7 +70,7 @@ impl<'a> Fencing<'a> {
     /// Closes the cluster, unless this seal has done so before.
     pub fn fence(&mut self) -> Done {
         if !has(&mut self.own, "sealed", &self.id)? {
-            cluster::change(&self.session, (State::Open, State::Fenced), None)?;
+            cluster::change(&self.session, (State::Open, State::Fenced))?;
             set(&mut self.own, "sealed", &self.id, "")?;
         }
         delete(&mut self.own, &format!("switchover/{}", self.id))
@@ -104,10 +104,10 @@ pub fn switchover(args: &Switchover) -> Done {
         Failed::new(Exit::Conflict, format!("no archiver writes {}", args.location))
             .help("start one: underpin archive run")
     })?;
-    let unconfirmed = cluster::change(&session, (State::Open, State::Fenced), None)?;
+    let unconfirmed = cluster::change(&session, (State::Open, State::Fenced))?;
     if let Some(node) = unconfirmed.first() {
         if was_open {
-            cluster::change(&session, (State::Fenced, State::Open), None)?;
+            cluster::change(&session, (State::Fenced, State::Open))?;
         }
         let what = format!("node {node} has not confirmed that it takes no more writes");
         return Err(
@@ -165,7 +165,7 @@ pub fn unfence(args: &Unfence) -> Done {
     for id in ids_with(&mut own, "lossless")? {
         withdraw(args, (&options, &mut own), &id)?;
     }
-    cluster::change(&session, (State::Fenced, State::Open), None)?;
+    cluster::change(&session, (State::Fenced, State::Open))?;
     put("the cluster serves clients again; make sure that no promoted standby does too")
 }
 

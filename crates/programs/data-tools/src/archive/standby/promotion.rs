@@ -6,7 +6,8 @@ use super::{Promote, opening};
 use crate::archive::point::Point;
 use crate::archive::store::Archive;
 use crate::archive::{LATEST, show_time};
-use crate::backup::{Hooks, clock, cluster_id, now_ms};
+use crate::backup::refusals::Refusals;
+use crate::backup::{Hooks, clock, cluster_id, counters, now_ms};
 use client::{Client, Options};
 use cmdline::Done;
 use cmdline::session::Session;
@@ -17,7 +18,6 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use wire::visitor::{FOLLOWER, MAINTENANCE};
 
-const MARGIN: u64 = 1_000_000;
 /// The interval of an archiver that does not name its own.
 const EVERY_MS: u64 = 15_000;
 /// The archive must be without a new point for two of its intervals and this long, but no longer than
@@ -60,7 +60,7 @@ pub fn promote(args: &Promote, hooks: &Hooks) -> Done {
         None => decide(args, &archive, &options, &record)?,
     };
     if standing == State::Standby {
-        cluster::change(&session, (State::Standby, State::Promoting), None)?;
+        cluster::change(&session, (State::Standby, State::Promoting))?;
     }
     let began = Instant::now();
     let mut follower = loop {
@@ -77,20 +77,24 @@ pub fn promote(args: &Promote, hooks: &Hooks) -> Done {
         follower.record.promotion = Some(promotion);
         follower.save()?;
     }
-    let margin = args.margin.unwrap_or(if promotion == Promotion::Switchover { 0 } else { MARGIN });
+    let margin = match promotion {
+        Promotion::Switchover => args.margin.after_switchover(),
+        Promotion::Failover | Promotion::Drill => args.margin.after_loss(),
+    };
+    let mut refused = Refusals::default();
     if standing != State::Opening {
-        opening::store_rest(&mut follower, margin)?;
+        opening::store_rest(&mut follower, margin, &mut refused)?;
     }
     let Point { number, began_ms, older, .. } = opening::last_point(&mut follower)?.point;
-    cluster::change(&session, (State::Promoting, State::Opening), Some(margin))?;
+    counters::raise_in_services(&session, State::Promoting, None, margin)?;
     follower.unpin();
     drop(follower);
     let mut follower = take_over(&options, State::Open)?;
-    cluster::change(&session, (State::Opening, State::Open), None)?;
+    cluster::change(&session, (State::Opening, State::Open))?;
     opening::conclude(&mut follower, &args.connect.flags())?;
     let time = show_time(older.iter().map(|it| it.1).fold(began_ms, u64::min));
     put(&match promotion {
-        Promotion::Switchover if !follower.record.stale.is_empty() => {
+        Promotion::Switchover if !follower.record.stale.is_empty() || !refused.0.is_empty() => {
             format!("promoted at point {number}")
         }
         Promotion::Switchover => {
@@ -103,7 +107,8 @@ pub fn promote(args: &Promote, hooks: &Hooks) -> Done {
             format!("promoted at point {number}; the primary's writes since {time} may be lost")
         }
     })?;
-    name_stale(&follower.record)
+    name_stale(&follower.record)?;
+    refused.report().map_err(|failed| failed.line("note", "the cluster is open"))
 }
 
 fn name_stale(record: &Record) -> Done {

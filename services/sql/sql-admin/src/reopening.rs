@@ -1,4 +1,4 @@
-//! Skips the `AUTO_INCREMENT` ids that a standby's primary may have given out after its last point.
+//! Skips the `AUTO_INCREMENT` ids that the old cluster may have given out since its data was saved.
 
 use sql_engine::catalog::Object;
 use sql_engine::engine::Engine;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 pub fn register(engine: &Arc<Engine>) {
     let own = Arc::clone(engine);
-    engine.context.at_promotion(move |margin| {
+    engine.context.at_reopening(move |margin| {
         let engine = Arc::clone(&own);
         async move {
             // Asking for the catalog would start SQL in a cluster that does not use it.
