@@ -1,5 +1,6 @@
 """Tables come back as they were just before a transaction, while their application goes on."""
 
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -69,6 +70,52 @@ def test_a_table_is_restored_to_just_before_a_transaction(tmp_path):
         assert "next point" in cluster.run(*restore, 999, "--only=sql:shop", code=1)
         assert "no point before" in cluster.run(*restore, 2, "--only=sql:shop", code=1)
         assert "needs --only sql" in cluster.run(*restore, deleted, "--only=topic:a", code=2)
+
+
+def test_before_refuses_if_the_binlog_lacks_changes_of_the_table(tmp_path):
+    archive, unlogged = tmp_path / "archive", "SET sql_log_bin = 0"
+    with Cluster(tmp_path) as cluster:
+        tables = ["rows", "emptied", "loaded", "early", "late"]
+        cluster.sql(
+            "CREATE DATABASE d",
+            *[f"CREATE TABLE d.`{name}` (id INT PRIMARY KEY) SELECT 1 AS id" for name in tables],
+        )
+        cluster.sql(unlogged, "INSERT INTO d.early VALUES (2)")
+        cluster.run("archive", "run", archive, "--once")
+        cluster.sql(
+            unlogged,
+            "UPDATE d.rows SET id = 2",
+            "TRUNCATE d.emptied",
+            "INSERT INTO d.loaded VALUES (2)",
+        )
+        cluster.sql("RENAME TABLE d.loaded TO d.renamed", "DELETE FROM d.early")
+        cluster.sql(unlogged, "INSERT INTO d.late VALUES (2)")
+        cluster.run("archive", "run", archive, "--once")
+        number = underpin("archive", "list", archive, "--transactions", "2 deleted").split()[0]
+        restore = ["archive", "restore", archive, "--before", number]
+        for only, changed in [
+            ("d.emptied", "d.emptied"),
+            ("d.renamed", "d.loaded"),
+            ("d", "d.rows"),
+            ("d.rows", "d.rows"),
+        ]:
+            said = cluster.run(*restore, f"--only=sql:{only}", "--overwrite", code=1)
+            assert "sql_log_bin = 0" in said and changed in said and "d.late" not in said, said
+        for time, expected in zip(re.findall(r"--time (\S+)", said), [1, 2], strict=True):
+            only = ["--only=sql:d.rows", f"--as=d.as_of_{expected}"]
+            cluster.run("archive", "restore", archive, "--time", time, *only)
+            assert cluster.sql(f"SELECT id FROM d.as_of_{expected}") == [(expected,)]
+
+        # Changes that the first point has, those of other tables and later ones do not count.
+        cluster.sql(unlogged, "INSERT INTO d.early VALUES (3), (4), (5)")
+        cluster.run("archive", "run", archive, "--once")
+        cluster.sql(unlogged, "DELETE FROM d.rows")
+        cluster.sql("DELETE FROM d.early WHERE id = 5", "UPDATE d.early SET id = id + 10")
+        cluster.sql(unlogged, "DELETE FROM d.early")
+        cluster.run("archive", "run", archive, "--once")
+        number = underpin("archive", "list", archive, "--transactions", "2 updated").split()[0]
+        cluster.run(*restore[:-1], number, "--only=sql:d.early", "--overwrite")
+        assert cluster.sql("SELECT id FROM d.early") == [(3,), (4,)]
 
 
 def test_a_restore_replays_a_large_transaction_between_small_ones(tmp_path):

@@ -106,6 +106,7 @@ const BINLOG: archive::TransactionLog = archive::TransactionLog {
     last: saved_binlog::last,
     list: saved_binlog::list,
     is_continued_by: saved_binlog::is_continued_by,
+    unlogged: saved_binlog::unlogged,
     replay_bucket: saved_binlog::REPLAY_BUCKET,
     replay: saved_binlog::replay,
     await_replay: saved_binlog::await_replay,

@@ -144,6 +144,10 @@ impl<'a> Operation<'a> {
     ) -> Result<()> {
         edit.changed_databases().try_for_each(|name| protection::check(self.session, name))?;
         binlog::definition(self.session, self.cx, edit.transaction(), (database, text)).await?;
+        if !self.session.variables.logs_changes {
+            edit.changed()
+                .try_for_each(|it| binlog::gaps::note_definition(edit.transaction(), it))?;
+        }
         edit.commit().await?;
         // The statement has succeeded, and the next one catches up if this fails.
         let _ = self.session.refresh().await;

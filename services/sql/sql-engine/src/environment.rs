@@ -24,7 +24,7 @@ impl sql_query::Session for Session {
 
     fn settings(&self) -> Settings {
         let mut settings = self.variables.settings.clone();
-        settings.report_changes = binlog::records_rows(self);
+        settings.report_changes = binlog::reports_rows(self);
         settings.is_autocommit = self.transactions.enclosing().is_none();
         // `sql_select_limit` does not hold within a CALL. In MySQL, it does limit the cursors of a
         // function or a trigger that runs outside of one.
@@ -232,6 +232,9 @@ impl sql_query::Session for Session {
         before: Option<&[Value]>,
         after: Option<&[Value]>,
     ) -> Result<()> {
+        if !self.variables.logs_changes {
+            return binlog::gaps::note_rows(transaction, &table.name);
+        }
         binlog::followers::protect(self, || {
             let mut rows = before.into_iter().chain(after);
             rows.try_for_each(|row| binlog::cascades::check(self.catalog(), table, row))

@@ -59,6 +59,7 @@ pub use client::{
     Scan, Session, Shard, Step, Store, Transaction, Writers,
 };
 pub use layout::feed::FeedEntry;
+pub use layout::feed::gaps::Gap;
 pub use layout::queue::{Position, Queue};
 pub use lock::listing::{Lock, LockHolder, LockList, LockObject, LockWait};
 pub use manager::QueueWatch;

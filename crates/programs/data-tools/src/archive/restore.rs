@@ -109,6 +109,7 @@ fn restore_one(
     let (state, replay) = if let Some(number) = args.before {
         // Any point whose log has the transaction leads to the same rows.
         let (base, rest) = Replay::before((archive, log), archive.find(time_ms)?, number.get())?;
+        rest.check_complete(&base, args.only.name())?;
         (base, Some(rest))
     } else if let Some((cluster, time)) = attempt.interrupted().filter(|_| time_ms == LATEST)
         // `latest` may mean a later point by now.

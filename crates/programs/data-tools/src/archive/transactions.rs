@@ -21,6 +21,8 @@ use std::ops::Range;
 
 /// How far back a list goes by default.
 const LISTED_MS: u64 = 3_600_000;
+/// How many of the tables whose changes the log lacks are named.
+const NAMED_MAX: usize = 20;
 
 /// Takes a key and its value.
 pub type TakeRow<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Done;
@@ -28,6 +30,9 @@ pub type TakeRow<'a> = &'a mut dyn FnMut(Bytes, Bytes) -> Done;
 pub type Scan<'a> = &'a dyn Fn(&[u8], &[u8], TakeRow<'_>) -> Done;
 /// Takes a transaction's number, its time in milliseconds since the Unix epoch, and a summary.
 pub type TakeTransaction<'a> = &'a mut dyn FnMut(u64, u64, String) -> Done;
+/// Names what has changed without the log between the first point and the end of some transactions of
+/// the second, if that may concern the thing with this name.
+pub type FindUnlogged = fn((Scan<'_>, Scan<'_>), Range<u64>, &str) -> Result<Vec<String>, Failed>;
 
 /// A service's log of transactions, which are numbered from 1 in the order of their commits.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +48,8 @@ pub struct TransactionLog {
     /// Whether the first point has exactly the transactions up to its last one, and the log of the
     /// second goes on from there.
     pub is_continued_by: fn(Scan<'_>, Scan<'_>) -> Result<bool, Failed>,
+    /// What the log lacks.
+    pub unlogged: FindUnlogged,
     /// The bucket of the rows that make a node apply transactions.
     pub replay_bucket: &'static Bucket,
     /// Passes on those rows.
@@ -121,6 +128,41 @@ impl<'a> Replay<'a> {
         }
         Err(Failed::new(Exit::No, format!("the archive has no point before transaction {number}"))
             .line("note", "a point within an index build or a large transaction does not count"))
+    }
+
+    /// Fails unless the transactions are all that has happened to the thing with this name since the
+    /// first point.
+    pub fn check_complete(&self, base: &State, name: &str) -> Done {
+        let Replay { archive, log, later, numbers } = self;
+        let changed = with_rows(archive, base, log.bucket, |rows| {
+            let find = |later: Scan| (log.unlogged)((rows, later), numbers.clone(), name);
+            with_rows(archive, later, log.bucket, find)
+        })?;
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let (mut before, mut after, number) = (base.point.clone(), None, numbers.end);
+        while after.is_none() && before.number + 1 < later.point.number {
+            let next = archive.state(before.number + 1)?;
+            match with_rows(archive, &next, log.bucket, log.last)? < number {
+                true => before = next.point,
+                false => after = Some(next.point.ended_ms),
+            }
+        }
+        let [since, before, after] =
+            [base.point.ended_ms, before.ended_ms, after.unwrap_or(later.point.ended_ms)]
+                .map(show_time);
+        let what = format!(
+            "the binlog cannot lead from the point of {since} to transaction {number}, because it \
+             lacks the changes of a session with sql_log_bin = 0"
+        );
+        let add = |failed: Failed, name: &String| failed.line("changed", name);
+        Err(changed
+            .iter()
+            .take(NAMED_MAX)
+            .fold(Failed::new(Exit::No, what), add)
+            .help(format!("use --time {before} instead, which is the last point before it"))
+            .help(format!("or use --time {after}, which is the first point after it")))
     }
 
     /// Makes a node that has the first point apply the transactions. The options lead to it.

@@ -2,18 +2,20 @@
 
 pub(super) use sql_replication::replica::replay::UNKNOWN_AUTHOR;
 
-use super::{connect, unreadable};
+use super::{Name, connect, unreadable};
 use bytes::Bytes;
 use kit::cli::report::{Exit, Failed, say};
 use kit::extract::TemporaryNode;
 use kit::handle::db::Bucket;
 use mysql::prelude::Queryable;
 use sql_ddl::replica_safety::repeat::ROWS_FOLLOW;
+use sql_engine::binlog::gaps::Unlogged;
 use sql_engine::catalog::stored;
 use sql_engine::redaction::without_passwords;
 use sql_engine::text::hex;
 use sql_replication::replica::replay::{Replay, summarize};
-use sql_store::{FeedEntry, Snapshot};
+use sql_store::{FeedEntry, Gap, Snapshot};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -72,6 +74,49 @@ pub fn is_continued_by(rows: Scan<'_>, later: Scan<'_>) -> Result<bool, Failed> 
 /// the later binlog has it too.
 fn is_altering(rows: Scan<'_>) -> Result<bool, Failed> {
     Ok(Snapshot::saved_values(rows, stored::ENTRIES)?.iter().any(|it| stored::is_unfinished(it)))
+}
+
+/// Names what has changed without the binlog between a point and the end of these transactions, if
+/// that may concern the database or the table with this name.
+pub fn unlogged(
+    (rows, later): (Scan<'_>, Scan<'_>),
+    numbers: Range<u64>,
+    name: &str,
+) -> Result<Vec<String>, Failed> {
+    let (wanted, since) = (Name::parse(name)?, Snapshot::of_saved(rows)?.0);
+    let mut changed = BTreeSet::new();
+    Gap::each_saved(later, (since, numbers.end), &mut |gap| {
+        _ = changed.insert(Unlogged::of(&gap))
+    })?;
+    let is_wanted = |Unlogged { database, object }: &Unlogged| {
+        *database == wanted.database
+            && (object.is_none() || wanted.table.is_none() || *object == wanted.table)
+    };
+    let (mut found, mut others): (Vec<_>, Vec<_>) = changed.into_iter().partition(is_wanted);
+    // A statement such as RENAME TABLE can bring the rows of another table into the wanted one.
+    if !others.is_empty() {
+        FeedEntry::each_saved(later, numbers, &mut |entry| {
+            let text = summarize(&entry, later)?.0.unwrap_or_default();
+            let is_named =
+                |it: &mut Unlogged| it.object.as_ref().is_some_and(|it| names(&text, it));
+            found.extend(others.extract_if(.., is_named));
+            Ok(())
+        })?;
+    }
+    let show = |Unlogged { database, object }| match object {
+        Some(object) => format!("{database}.{object}"),
+        None => format!("the database {database} or one of its stored programs"),
+    };
+    Ok(found.into_iter().map(show).collect())
+}
+
+/// Whether a statement has this name as a whole word.
+fn names(statement: &str, name: &str) -> bool {
+    let is_in_word = |it: char| it.is_alphanumeric() || it == '_' || it == '$';
+    statement.match_indices(name).any(|(at, _)| {
+        !statement[..at].ends_with(is_in_word)
+            && !statement[at + name.len()..].starts_with(is_in_word)
+    })
 }
 
 /// Passes on the rows that make a node apply these transactions.

@@ -5,6 +5,7 @@ pub(crate) mod cascades;
 pub mod comments;
 pub mod expressions;
 pub mod followers;
+pub mod gaps;
 pub mod generated;
 pub mod gtids;
 pub mod known;
@@ -31,20 +32,26 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The copy of a table that is being rebuilt is not recorded: the replica makes its own.
-pub(crate) fn records_rows(session: &Session) -> bool {
-    session.variables.logs_changes
-        && (session.tables.overlay.is_none() || session.tables.is_filling)
+pub(crate) fn reports_rows(session: &Session) -> bool {
+    session.tables.overlay.is_none() || session.tables.is_filling
 }
 
-/// Records a row's values before and after a change, if the session logs them.
+/// Whether the rows that the session reports go into the binlog.
+pub(crate) fn records_rows(session: &Session) -> bool {
+    session.variables.logs_changes && reports_rows(session)
+}
+
+/// Records a row's values before and after a change, or that the binlog lacks them.
 pub fn row_changed(
     session: &mut Session,
     txn: &Transaction,
     table: &Arc<Table>,
     change: (Option<&[Value]>, Option<&[Value]>),
 ) -> Result<()> {
-    if table.temporary || !records_rows(session) {
+    if table.temporary || !reports_rows(session) {
         return Ok(());
+    } else if !session.variables.logs_changes {
+        return gaps::note_rows(txn, &table.name);
     }
     let kind = usize::from(change.0.is_some()) + usize::from(change.1.is_none());
     session.engine().statistics.rows_changed[kind].fetch_add(1, Relaxed);

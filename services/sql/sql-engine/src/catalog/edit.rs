@@ -59,6 +59,11 @@ impl Edit {
         &self.txn
     }
 
+    /// The entries that it changes.
+    pub fn changed(&self) -> impl Iterator<Item = &Key> {
+        self.changed.iter()
+    }
+
     /// The database of each definition that it changes.
     pub fn changed_databases(&self) -> impl Iterator<Item = &str> {
         self.changed.iter().filter_map(|key| match key {

@@ -71,6 +71,8 @@ struct State {
     is_beating: bool,
     /// The timestamp of the newest snapshot so far.
     newest_timestamp: u64,
+    /// The number of the feed's last entry in that snapshot.
+    feed_sequence: u64,
     /// The newest timestamp that the manager is known to have published.
     published: u64,
     /// The timestamp of the last change of the catalog that was committed through this node.
@@ -161,7 +163,13 @@ impl Client {
         }
         state.newest_timestamp = state.newest_timestamp.max(taken.snapshot.timestamp);
         state.published = state.published.max(taken.snapshot.timestamp);
+        state.feed_sequence = state.feed_sequence.max(taken.snapshot.feed_sequence);
         state.newest = Some(taken).filter(|it| it.snapshot.timestamp == state.newest_timestamp);
+    }
+
+    /// The number of an entry of the feed that every commit from now on follows.
+    pub fn feed_sequence(&self) -> u64 {
+        self.state().feed_sequence
     }
 
     pub fn note_catalog_change(&self, timestamp: u64) {

@@ -8,6 +8,7 @@ use crate::client::owner::Owner;
 use crate::client::tail::Value;
 use crate::client::timeouts::{self, WhileHeld};
 use crate::client::{commit, snapshots, versions};
+use crate::layout::feed::gaps::{self, Gap};
 use crate::layout::{self, BUCKET, HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
 use crate::message::{BranchStep, CommitRequest, CounterChange, Reply, Submission};
@@ -18,7 +19,7 @@ use base::KeyRange;
 use bytes::Bytes;
 use handle::Pending;
 use handle::db::Database;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
@@ -79,6 +80,8 @@ struct State {
     prefetched_bytes: usize,
     /// How far it has raised counters.
     raised: BTreeMap<Vec<u8>, u64>,
+    /// See [`Transaction::note_gap`].
+    gaps: BTreeSet<Bytes>,
 }
 
 impl Transaction {
@@ -456,6 +459,13 @@ impl Transaction {
         self.open()?.buffer.append_event(event)
     }
 
+    /// Says that the transaction has changed something without an event. Its commit then stores a
+    /// [`Gap`] with this subject, also if the change has been rolled back to a savepoint.
+    pub fn note_gap(&self, subject: Bytes) -> Result<()> {
+        self.open()?.gaps.insert(subject);
+        Ok(())
+    }
+
     /// Adds a message to a [queue](crate::Queue) if the transaction commits. Queues must be
     /// [enabled](crate::Queue::enable).
     pub fn enqueue(&self, queue: &[u8], message: Bytes) -> Result<()> {
@@ -616,6 +626,7 @@ impl Transaction {
     /// Takes its writes and events away, as the commit would store them.
     pub(crate) fn take_contents(&self) -> Result<(Vec<KeyWrite>, Vec<Bytes>)> {
         let mut state = self.open()?;
+        self.mark_gaps(&mut state)?;
         let (writes, events) =
             std::mem::take(&mut state.buffer).into_contents(state.encoder.take())?;
         Ok((writes.collect::<Result<_>>()?, events.collect::<Result<_>>()?))
@@ -736,6 +747,15 @@ impl Transaction {
         Ok(())
     }
 
+    fn mark_gaps(&self, state: &mut State) -> Result<()> {
+        let session = &self.0.session;
+        for subject in std::mem::take(&mut state.gaps) {
+            let gap = Gap { subject, after: session.client.feed_sequence() };
+            state.buffer.write(gap.key(session.id()), Some(Bytes::new()))?;
+        }
+        Ok(())
+    }
+
     async fn commit_writes(
         &self,
         mut state: State,
@@ -743,6 +763,7 @@ impl Transaction {
         wait: Wait,
     ) -> Result<Committed> {
         let client = &self.0.session.client;
+        self.mark_gaps(&mut state)?;
         let destroys = std::mem::take(&mut state.buffer.destroys);
         let needs_room = destroys.is_empty() && !state.uses_reserve;
         let State {
@@ -759,7 +780,9 @@ impl Transaction {
                 bytes += size(&write);
                 some.push(write);
             }
-            if needs_room && some.iter().any(|(_, value)| value.is_some()) {
+            // Deleting rows without events is the way out of a full disk, so a mark needs no room.
+            let grows = |(key, value): &KeyWrite| value.is_some() && !gaps::is_mark(key);
+            if needs_room && some.iter().any(grows) {
                 client.db.check_room()?;
             }
             let needs_lock = |key: &&Bytes| {

@@ -1,5 +1,6 @@
 //! Deletes what no snapshot can need any more: replaced versions, tombstones and destroyed ranges.
-//! Less often it also deletes old feed entries, and the chunks of transactions that never committed.
+//! Less often it also deletes old feed entries and marks of gaps, and the chunks of transactions
+//! that never committed.
 //!
 //! The [core](super::core) chooses the horizon. That is stored before anything below it is deleted.
 
@@ -37,7 +38,7 @@ pub async fn run(
     if awaits_nodes {
         await_nodes(&manager).await;
     }
-    let mut collected = None;
+    let (mut collected, mut gaps_from) = (None, 0);
     for tick in 1u64.. {
         manager.step(Input::CollectorIdle(collected));
         let Some(horizon) = rounds.recv().await else { return };
@@ -52,6 +53,7 @@ pub async fn run(
                 delete_abandoned_chunks(&manager).await?;
                 let last = manager.state().stored.feed_sequence;
                 feed::expire(&manager.db, last, manager.options.feed_retention).await?;
+                gaps_from = feed::gaps::collect(&manager.db, gaps_from).await?;
             }
             Ok(())
         };

@@ -5,6 +5,7 @@
 //! the entry of a large transaction only points to its events.
 
 mod entry;
+pub mod gaps;
 pub mod runs;
 mod saved;
 

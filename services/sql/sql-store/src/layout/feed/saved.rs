@@ -1,6 +1,7 @@
 //! Reads the change feed from the rows of a backup, without a cluster.
 
 use super::entry::{Chunks, Home};
+use super::gaps::{self, Gap};
 use super::runs::{self, ENTRIES_IN_RUN, Indexed, Place, Run};
 use crate::layout::slots::{self, Recovered, SLOTS, Slot};
 use crate::layout::{
@@ -56,6 +57,34 @@ impl Snapshot {
             })?;
         }
         Ok(newest.into_values().filter_map(|(_, value)| value).collect())
+    }
+}
+
+impl Gap {
+    /// Passes on the gaps in saved rows that a snapshot lacks, and that may have come before the entry
+    /// with this number.
+    pub fn each_saved(
+        rows: Scan<'_>,
+        (since, before): (Snapshot, u64),
+        take: &mut dyn FnMut(Gap),
+    ) -> Done {
+        let mut look = |key: &[u8], timestamp: u64| match Gap::of_key(key) {
+            Some(gap) if timestamp > since.timestamp && gap.after < before => take(gap),
+            _ => {}
+        };
+        rows(&gaps::stored_key(0), &gaps::stored_key(before), &mut |key, version| {
+            look(&key[1..], Version::decode(version).map_err(unreadable)?.timestamp);
+            Ok(())
+        })?;
+        for (from, until) in slots::redo_ranges() {
+            rows(&from, &until, &mut |key, redo| {
+                let timestamp = slots::redo_timestamp(&key).map_err(unreadable)?;
+                let writes = Vec::<KeyWrite>::decode(redo).map_err(unreadable)?;
+                writes.iter().for_each(|(key, _)| look(key, timestamp));
+                Ok(())
+            })?;
+        }
+        Ok(())
     }
 }
 
