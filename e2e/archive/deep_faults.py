@@ -116,7 +116,7 @@ class Archivers:
 
     def start(self):
         self.logs.append(self.folder / f"archiver-{len(self.logs)}.log")
-        run = ["archive", "run", ARCHIVE, "--every=3s", *self.cluster.flags]
+        run = ["archive", "run", ARCHIVE, "--unencrypted", "--every=3s", *self.cluster.flags]
         self.running.append(Background(self.logs[-1], *run, env=self.env))
 
     def published(self):
@@ -214,7 +214,7 @@ def test_a_bucket_with_object_lock_takes_an_archive_and_its_seal(minio, tmp_path
     with Cluster(tmp_path) as primary, Cluster(tmp_path) as standby:
         for value in range(3):
             primary.redis().set("key", value)
-            once = ["--once", "--every=100ms", "--keep=1ms", "--new-base"]
+            once = ["--unencrypted", "--once", "--every=100ms", "--keep=1ms", "--new-base"]
             primary.run("archive", "run", archive, *once, env=minio.env)
         assert [point["point"] for point in points(archive, env=minio.env)] == [3]
         words = ["standby", "follow", archive, *standby.flags]

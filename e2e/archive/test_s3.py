@@ -117,11 +117,16 @@ def test_a_role_is_renewed_uploads_have_checksums_and_timeouts_are_repeated(
             "CONTAINER": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{amazon.url}/container"},
             "INSTANCE": {},
         }[source]
-        cluster.run("archive", "run", "s3://locked", "--once", env=env)
+        run = ["archive", "run", "s3://locked", "--once"]
+        assert "needs an encryption key" in cluster.run(*run, env=env, code=2)
+        assert not amazon.objects
+        cluster.run(*run, "--unencrypted", env=env)
         assert len(amazon.used) > 1 and all(key.startswith(source) for key in amazon.used)
         assert amazon.timed_out == {"points/000000000001"}
         assert len(points("s3://locked", env=env)) == 1
+        if source == "STS":
+            # An archive that exists needs no flag.
+            cluster.run(*run, env=env)
         if source == "INSTANCE":
             env["AWS_EC2_METADATA_DISABLED"] = "true"
-            said = cluster.run("archive", "run", "s3://locked", "--once", env=env, code=4)
-            assert "no credentials for S3" in said
+            assert "no credentials for S3" in cluster.run(*run, env=env, code=4)

@@ -57,7 +57,7 @@ pub use inspect::{list, verify};
 pub use restore::restore;
 pub use run::run;
 pub use status::forget;
-pub use transactions::{Scan, TakeRow, TakeTransaction, TransactionLog};
+pub use transactions::{FindUnlogged, Scan, TakeRow, TakeTransaction, TransactionLog};
 
 use crate::backup::counters::Margin;
 use crate::backup::{ConnectArgs, Only};
@@ -91,6 +91,10 @@ pub struct Run {
     /// Begin with a point that needs no earlier file, such as after `verify` has found damage
     #[arg(long)]
     new_base: bool,
+    /// Begin an archive in S3 without --key-file. Whoever can read the bucket can then read all data
+    /// and the hashes of all passwords
+    #[arg(long, conflicts_with = "key_file")]
+    unencrypted: bool,
     /// Serve metrics for Prometheus on this address
     #[arg(long, value_name = "IP:PORT")]
     metrics: Option<SocketAddr>,

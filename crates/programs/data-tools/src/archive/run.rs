@@ -71,6 +71,12 @@ pub fn run(args: &Run, hooks: &Hooks) -> Done {
         return Err(Failed::new(Exit::Usage, "the key file has little else than white space")
             .help("make one: openssl rand -hex 32 > FILE"));
     }
+    let is_exposed = archive.name.starts_with("s3://") && archive.secret.is_none();
+    if is_exposed && !args.unencrypted && archive.is_new()? {
+        return Err(Failed::new(Exit::Usage, "a new archive in S3 needs an encryption key")
+            .help("make one with `openssl rand -hex 32 > archive.key`, and add --key-file archive.key")
+            .help("or add --unencrypted, if all who can read the bucket may read all of the data"));
+    }
     let mut client = Client::new(options.clone());
     let cluster = cluster_id(&mut client)?;
     if buckets::system(&mut client)?.is_none() {

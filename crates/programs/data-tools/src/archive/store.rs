@@ -98,6 +98,11 @@ impl Archive {
         Ok(false)
     }
 
+    /// Whether no archiver has written to the location yet.
+    pub fn is_new(&self) -> Result<bool, Failed> {
+        Ok(self.location.get(LABEL, None)?.is_none() && self.numbers()?.is_empty())
+    }
+
     /// Creates the archive for a cluster, or checks that it is that cluster's. Returns its id.
     pub fn claim(&self, cluster: &str) -> Result<String, Failed> {
         self.location.prepare(&[point::FOLDER, packs::FOLDER, pins::FOLDER])?;
