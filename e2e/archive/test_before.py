@@ -101,7 +101,7 @@ def test_before_refuses_if_the_binlog_lacks_changes_of_the_table(tmp_path):
         ]:
             said = cluster.run(*restore, f"--only=sql:{only}", "--overwrite", code=1)
             assert "sql_log_bin = 0" in said and changed in said and "d.late" not in said, said
-        for time, expected in zip(re.findall(r"--time (\S+)", said), [1, 2], strict=True):
+        for time, expected in zip(re.findall(r"--time (\S+Z)", said), [1, 2], strict=True):
             only = ["--only=sql:d.rows", f"--as=d.as_of_{expected}"]
             cluster.run("archive", "restore", archive, "--time", time, *only)
             assert cluster.sql(f"SELECT id FROM d.as_of_{expected}") == [(expected,)]
@@ -116,6 +116,34 @@ def test_before_refuses_if_the_binlog_lacks_changes_of_the_table(tmp_path):
         number = underpin("archive", "list", archive, "--transactions", "2 updated").split()[0]
         cluster.run(*restore[:-1], number, "--only=sql:d.early", "--overwrite")
         assert cluster.sql("SELECT id FROM d.early") == [(3,), (4,)]
+
+
+def test_the_marks_of_unlogged_changes_are_merged_and_then_expire(tmp_path):
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path) as cluster:
+
+        def count_marks():
+            keys = cluster.redis().pipeline(transaction=False)
+            keys.execute_command("UNDERPIN.BUCKET", "SYSTEM", "SELECT", "_sql")
+            keys.execute_command("UNDERPIN.RANGE", b"[d\0gap/", b"(d\0gap0")
+            return len(keys.execute()[1][1])
+
+        cluster.sql("CREATE DATABASE d", "CREATE TABLE d.t (n INT, b LONGTEXT)")
+        for number in range(5):
+            if number == 4:
+                cluster.run("archive", "run", archive, "--once")
+            # The last one is a large transaction.
+            row = f"({number}, REPEAT('x', {1_000_000 if number == 4 else 1}))"
+            cluster.sql("SET sql_log_bin = 0", f"INSERT INTO d.t VALUES {', '.join([row] * 4)}")
+        until("the marks", lambda: count_marks() > 1)
+        until("one mark", lambda: count_marks() == 1, pause=1)
+        cluster.sql("DROP TABLE d.t", "DROP DATABASE d")
+        cluster.run("archive", "run", archive, "--once")
+        number = underpin("archive", "list", archive, "--transactions", "drop table").split()[0]
+        said = cluster.run("archive", "restore", archive, "--before", number, "--only=sql:d", code=1)
+        assert "sql_log_bin = 0" in said
+        cluster.sql("RESET BINARY LOGS AND GTIDS")
+        until("no mark", lambda: count_marks() == 0, pause=1)
 
 
 def test_a_restore_replays_a_large_transaction_between_small_ones(tmp_path):

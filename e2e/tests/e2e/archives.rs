@@ -32,6 +32,21 @@ fn archives_of_earlier_releases_are_restored_and_verified() {
 }
 
 #[test]
+fn all_that_a_user_can_create_survives_restores_and_a_promotion() {
+    succeed(&mut pytest(&["test_everything.py", "-k", "survives"]));
+}
+
+#[test]
+fn a_restore_gives_out_no_number_twice() {
+    succeed(&mut pytest(&["test_everything.py", "-k", "no_number_twice"]));
+}
+
+#[test]
+fn a_restore_to_a_transaction_refuses_if_the_binlog_lacks_changes() {
+    succeed(&mut pytest(&["test_before.py", "-k", "lacks_changes"]));
+}
+
+#[test]
 fn a_large_collection_in_merged_layers_is_restored() {
     succeed(&mut pytest(&["test_layers.py"]));
 }

@@ -102,7 +102,11 @@ impl Hooks {
     }
 
     /// Runs those parts for some services. The error names the first that has failed.
-    pub async fn reopen(&self, margin: u64, is_wanted: impl Fn(&str) -> bool) -> Result<(), String> {
+    pub async fn reopen(
+        &self,
+        margin: u64,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<(), String> {
         let mut reopenings = self.lists().reopenings.clone();
         reopenings.retain(|(service, _)| is_wanted(service));
         for (service, hook) in reopenings {

@@ -161,8 +161,8 @@ impl<'a> Replay<'a> {
             .iter()
             .take(NAMED_MAX)
             .fold(Failed::new(Exit::No, what), add)
-            .help(format!("use --time {before} instead, which is the last point before it"))
-            .help(format!("or use --time {after}, which is the first point after it")))
+            .help(format!("in place of --before, restore the last point before it with --time {before}"))
+            .help(format!("or the first point after it with --time {after}")))
     }
 
     /// Makes a node that has the first point apply the transactions. The options lead to it.

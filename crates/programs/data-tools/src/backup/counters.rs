@@ -132,7 +132,8 @@ pub fn raise_in_services(
     margin: u64,
 ) -> Done {
     let to = if from == State::Open { State::Open } else { State::Opening };
-    let body = json!({"from": from.name(), "to": to.name(), "margin": margin, "services": services});
+    let body =
+        json!({"from": from.name(), "to": to.name(), "margin": margin, "services": services});
     let raised = session.json("PUT", PATH, Some(&body), HOOKS_MAX).and_then(|it| it.json());
     raised.map(drop).map_err(|failed| {
         failed.help("the counters are not raised yet; repeat the command before you start clients")

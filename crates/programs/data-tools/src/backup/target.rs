@@ -12,8 +12,8 @@ use super::refusals::Refusals;
 use super::rows::SystemBuckets;
 use super::secrets::Secrets;
 use super::{
-    Hooks, Writing, batches, buckets, cluster_id, functions, keys, resume, rows, settings, sliced, tree,
-    tree_restore, users,
+    Hooks, Writing, batches, buckets, cluster_id, functions, keys, resume, rows, settings, sliced,
+    tree, tree_restore, users,
 };
 use base::Bytes;
 use client::tree::TreeClient;

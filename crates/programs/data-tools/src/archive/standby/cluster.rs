@@ -110,10 +110,7 @@ pub fn state(session: &Session) -> Result<State, Failed> {
 }
 
 /// Changes the state, unless that is done. Returns the nodes that have not confirmed it.
-pub fn change(
-    session: &Session,
-    (from, to): (State, State),
-) -> Result<Vec<u64>, Failed> {
+pub fn change(session: &Session, (from, to): (State, State)) -> Result<Vec<u64>, Failed> {
     let body = json!({"from": from.name(), "to": to.name()});
     let answer = session.json("PUT", PATH, Some(&body), CHANGE_MAX)?.json()?;
     Ok(answer["unconfirmed"].as_array().into_iter().flatten().filter_map(Value::as_u64).collect())
