@@ -1,4 +1,4 @@
-"""Creates every kind of thing that the reference offers, with each of its options, and describes it.
+"""Creates and describes every kind of thing that the reference offers, with its options.
 
 A new kind of thing, or a new option of one, belongs here.
 """
@@ -330,7 +330,9 @@ def describe_topics(cluster):
 
 def create_schemas(cluster):
     for subject, (kind, schema) in SCHEMAS.items():
-        ask(cluster, "POST", f"/subjects/{subject}/versions", {"schemaType": kind, "schema": schema})
+        ask(
+            cluster, "POST", f"/subjects/{subject}/versions", {"schemaType": kind, "schema": schema}
+        )
     uses = '{"type": "record", "name": "B", "fields": [{"name": "a", "type": "A"}]}'
     references = [{"name": "A", "subject": "avro", "version": 1}]
     ask(cluster, "POST", "/subjects/uses/versions", {"schema": uses, "references": references})

@@ -140,9 +140,11 @@ def test_the_marks_of_unlogged_changes_are_merged_and_then_expire(tmp_path):
         cluster.sql("DROP TABLE d.t", "DROP DATABASE d")
         cluster.run("archive", "run", archive, "--once")
         number = underpin("archive", "list", archive, "--transactions", "drop table").split()[0]
-        said = cluster.run("archive", "restore", archive, "--before", number, "--only=sql:d", code=1)
+        said = cluster.run(
+            "archive", "restore", archive, "--before", number, "--only=sql:d", code=1
+        )
         assert "sql_log_bin = 0" in said
-        cluster.sql("RESET BINARY LOGS AND GTIDS")
+        cluster.sql("PURGE BINARY LOGS BEFORE NOW()")
         until("no mark", lambda: count_marks() == 0, pause=1)
 
 

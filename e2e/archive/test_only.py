@@ -81,6 +81,7 @@ def restoring(request, saved):
     cluster, commands = saved
 
     def restore(only, *more, code=0):
+        more = ["--margin=0", *more]
         return cluster.run(*commands[request.param], "--only", only, *more, code=code)
 
     return cluster, restore, request.param

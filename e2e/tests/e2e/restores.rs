@@ -265,7 +265,7 @@ fn kafka_clients_leave_a_cluster_empty_and_never_share_a_producer_id() {
     start_producers(&new, 2);
     let before = rows();
     redis(&new.servers, "FLUSHALL");
-    tell(&new.servers, &format!("restore {file} --without-tree"));
+    tell(&new.servers, &format!("restore {file} --without-tree --margin 0"));
     assert_eq!(tell(&new.servers, "topic consume orders"), "one\n");
     assert_eq!(rows(), before);
 }

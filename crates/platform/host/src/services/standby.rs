@@ -223,6 +223,14 @@ impl Keeper {
         self.context.database().essential().transact(change).await
     }
 
+    /// Runs the hooks of the services that a request names, if it has a margin.
+    async fn raise_counters(&self, asked: &Value) -> Result<(), String> {
+        let Some(margin) = asked["margin"].as_u64() else { return Ok(()) };
+        let named = asked["services"].as_array();
+        let is_named = |service: &str| named.is_none_or(|all| all.iter().any(|it| it == service));
+        self.host.hooks().reopen(margin, is_named).await
+    }
+
     /// Has every node read the state, and returns those that have not confirmed this one.
     async fn announce(&self, state: State) -> Vec<u64> {
         let peers = self.context.peers();
@@ -270,6 +278,15 @@ async fn change(
     Json(asked): Json<Value>,
 ) -> Result<Json<Value>, Response> {
     let caller = keeper.administrator(&head).await?;
+    // A restore changes no state, so it waits for no other node.
+    if asked["from"] == "open"
+        && asked["to"] == "open"
+        && keeper.read().await.map_err(unavailable)? == State::Open
+    {
+        keeper.context.audit(AuditEntry::of(&caller, "change", &["open", "open"]));
+        keeper.raise_counters(&asked).await.map_err(unavailable)?;
+        return Ok(Json(json!({"state": "open", "unconfirmed": []})));
+    }
     let conflict = |why: String| (StatusCode::CONFLICT, why + "\n").into_response();
     let state = |name: &str| asked[name].as_str().and_then(State::parse);
     let Some((from, to)) = state("from").zip(state("to")) else {
@@ -287,10 +304,8 @@ async fn change(
     }
     keeper.read().await.map_err(unavailable)?;
     let unconfirmed = keeper.announce(to).await;
-    if let (State::Opening | State::Open, Some(margin)) = (to, asked["margin"].as_u64()) {
-        let named = asked["services"].as_array();
-        let is_named = |service: &str| named.is_none_or(|all| all.iter().any(|it| it == service));
-        keeper.host.hooks().reopen(margin, is_named).await.map_err(unavailable)?;
+    if to == State::Opening {
+        keeper.raise_counters(&asked).await.map_err(unavailable)?;
     }
     Ok(Json(json!({"state": to.name(), "unconfirmed": unconfirmed})))
 }

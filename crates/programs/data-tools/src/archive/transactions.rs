@@ -161,7 +161,9 @@ impl<'a> Replay<'a> {
             .iter()
             .take(NAMED_MAX)
             .fold(Failed::new(Exit::No, what), add)
-            .help(format!("in place of --before, restore the last point before it with --time {before}"))
+            .help(format!(
+                "in place of --before, restore the last point before it with --time {before}"
+            ))
             .help(format!("or the first point after it with --time {after}")))
     }
 
