@@ -81,7 +81,6 @@ def restoring(request, saved):
     cluster, commands = saved
 
     def restore(only, *more, code=0):
-        more = ["--margin=0", *more]
         return cluster.run(*commands[request.param], "--only", only, *more, code=code)
 
     return cluster, restore, request.param
@@ -147,7 +146,7 @@ def test_a_table_and_a_database(saved):
     assert cluster.sql(select.format("shop.kinds_old")) == rows
     assert "`kinds_old_chk_1` CHECK" in cluster.sql("SHOW CREATE TABLE shop.kinds_old")[0][1]
     cluster.sql("DROP TABLE shop.kinds")
-    cluster.run(*commands["archive"], "--only=sql:shop.kinds")
+    cluster.run(*commands["archive"], "--only=sql:shop.kinds", "--margin=0")
     assert cluster.sql(select.format("shop.kinds")) == rows
     assert cluster.sql("SHOW CREATE TABLE shop.kinds") == definition
     cluster.sql("CREATE DATABASE old", "CREATE TABLE old.orders (other INT)")

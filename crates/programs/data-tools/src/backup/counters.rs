@@ -5,9 +5,10 @@
 //! have all their rows, and runs [their hooks](kit::Context::at_reopening) on a node. Both can be
 //! repeated.
 
+use super::clock::{self, now_ms};
 use super::file::{Ids, Namespace};
 use super::refusals::Refusals;
-use super::{clock, ids, now_ms, tree};
+use super::{ids, tree};
 use client::{Client, Command, Error, Options};
 use cmdline::Done;
 use cmdline::session::Session;

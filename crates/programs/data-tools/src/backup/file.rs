@@ -14,7 +14,6 @@
 //! that it is too old. Format 5 is format 4 with a [`Cipher`], whose id of 16 bytes follows that line.
 
 use super::cipher::Cipher;
-use super::settings::Settings;
 use crate::archive::secret::Secret;
 use base::Bytes;
 use base::checksum::{crc32c, crc32c_append};
@@ -157,6 +156,9 @@ pub struct Namespace {
     /// How its ids are made.
     pub ids: Ids,
 }
+
+/// The values of the cluster's settings, by their names.
+pub type Settings = std::collections::BTreeMap<String, String>;
 
 /// How ids are made.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Saves namespaces of ids, and creates them again. Their [counters](super::counters) are raised apart.
+//! Saves namespaces of ids, and creates them again. The module `counters` raises them.
 
 use super::file::{Ids, Namespace, Part};
 use base::Bytes;

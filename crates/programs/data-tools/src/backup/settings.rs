@@ -10,7 +10,7 @@
 //! rows. A restore stores these last, because a full cache would refuse some of its own keys. It
 //! replaces no setting of the cluster, and takes no replicas or keys from data that was there before.
 
-use super::file::{Bucket, Part};
+use super::file::{Bucket, Part, Settings};
 use super::{DATABASES, buckets};
 use client::{Client, Command, Error, Options, Value};
 use cmdline::Done;
@@ -20,9 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const REPLICAS: &str = "replicas";
 const LIMIT: &str = "limit";
-
-/// Values by their names.
-pub type Settings = BTreeMap<String, String>;
 
 /// The numbers of replicas that a cluster has now.
 #[derive(Debug)]

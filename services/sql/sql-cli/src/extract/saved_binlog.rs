@@ -14,7 +14,7 @@ use sql_engine::catalog::stored;
 use sql_engine::redaction::without_passwords;
 use sql_engine::text::hex;
 use sql_replication::replica::replay::{Replay, summarize};
-use sql_store::{FeedEntry, Gap, Snapshot};
+use sql_store::{FeedEntry, Snapshot};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -85,9 +85,7 @@ pub fn unlogged(
 ) -> Result<Vec<String>, Failed> {
     let (wanted, since) = (Name::parse(name)?, Snapshot::of_saved(rows)?.0);
     let mut changed = BTreeSet::new();
-    Gap::each_saved(later, (since, numbers.end), &mut |gap| {
-        _ = changed.insert(Unlogged::of(&gap))
-    })?;
+    since.each_later_gap(later, numbers.end, &mut |gap| _ = changed.insert(Unlogged::of(&gap)))?;
     let is_wanted = |Unlogged { database, object }: &Unlogged| {
         *database == wanted.database
             && (object.is_none() || wanted.table.is_none() || *object == wanted.table)

@@ -53,7 +53,8 @@ pub async fn run(
                 delete_abandoned_chunks(&manager).await?;
                 let last = manager.state().stored.feed_sequence;
                 feed::expire(&manager.db, last, manager.options.feed_retention).await?;
-                gaps_from = feed::gaps::collect(&manager.db, gaps_from).await?;
+                let start = feed::start(&manager.db).await?;
+                gaps_from = feed::gaps::collect(&manager.db, start, gaps_from).await?;
             }
             Ok(())
         };

@@ -10,7 +10,6 @@
 //! The commit came after the entry with that sequence number, and the timestamp of the key's version
 //! says which snapshots have it. With the session in the key, no commit waits for another's mark.
 
-use super::{KEYS_IN_DELETE, start};
 use crate::Result;
 use crate::layout::{self, BUCKET, Field, Version, delete_keys};
 use bytes::Bytes;
@@ -19,6 +18,7 @@ use handle::db::{Database, Error, Range, Transaction};
 /// No other key may begin with this.
 const PREFIX: &[u8] = b"\0gap/";
 const SESSION_BYTES: usize = 16;
+const MARKS_IN_PAGE: usize = 500;
 
 /// A change that the feed lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Gap {
     }
 
     /// The inverse of [`Gap::key`]. It returns `None` for any other key.
-    pub(super) fn of_key(key: &[u8]) -> Option<Gap> {
+    pub(crate) fn of_key(key: &[u8]) -> Option<Gap> {
         let (after, rest) = key.strip_prefix(PREFIX)?.split_first_chunk()?;
         let (subject, _) = rest.split_last_chunk::<SESSION_BYTES>()?;
         Some(Gap { subject: Bytes::copy_from_slice(subject), after: u64::from_be_bytes(*after) })
@@ -49,17 +49,17 @@ pub fn is_mark(key: &[u8]) -> bool {
 }
 
 /// Where the marks with this sequence number begin in the bucket.
-pub(super) fn stored_key(sequence: u64) -> Bytes {
+pub(crate) fn stored_key(sequence: u64) -> Bytes {
     layout::data_key(&first_key(sequence))
 }
 
-/// Deletes the marks from before the feed's start, and those from a sequence number on that a newer
+/// Deletes the marks from before the feed's `start`, and those from a sequence number on that a newer
 /// mark of the same gap makes needless. Returns the number for the next call.
 ///
 /// No transaction reads marks, so they are deleted without a commit.
-pub async fn collect(db: &Database, from: u64) -> Result<u64> {
-    let pages = |from, end| Range::between(stored_key(from), stored_key(end)).limit(KEYS_IN_DELETE);
-    let expired = pages(0, start(db).await?.saturating_sub(1));
+pub async fn collect(db: &Database, start: u64, from: u64) -> Result<u64> {
+    let pages = |from, end| Range::between(stored_key(from), stored_key(end)).limit(MARKS_IN_PAGE);
+    let expired = pages(0, start.saturating_sub(1));
     while let page @ [_, ..] = &db.range(&BUCKET, &expired).await?[..] {
         delete_keys(db, &Vec::from_iter(page.iter().map(|(key, _)| key.clone()))).await?;
     }

@@ -58,18 +58,12 @@ impl Snapshot {
         }
         Ok(newest.into_values().filter_map(|(_, value)| value).collect())
     }
-}
 
-impl Gap {
-    /// Passes on the gaps in saved rows that a snapshot lacks, and that may have come before the entry
-    /// with this number.
-    pub fn each_saved(
-        rows: Scan<'_>,
-        (since, before): (Snapshot, u64),
-        take: &mut dyn FnMut(Gap),
-    ) -> Done {
+    /// Passes on the gaps in saved rows that this snapshot lacks, and that may have come before the
+    /// entry with this number.
+    pub fn each_later_gap(self, rows: Scan<'_>, before: u64, take: &mut dyn FnMut(Gap)) -> Done {
         let mut look = |key: &[u8], timestamp: u64| match Gap::of_key(key) {
-            Some(gap) if timestamp > since.timestamp && gap.after < before => take(gap),
+            Some(gap) if timestamp > self.timestamp && gap.after < before => take(gap),
             _ => {}
         };
         rows(&gaps::stored_key(0), &gaps::stored_key(before), &mut |key, version| {
