@@ -57,8 +57,9 @@ pub use inspect::{list, verify};
 pub use restore::restore;
 pub use run::run;
 pub use status::forget;
-pub use transactions::{Scan, TakeRow, TakeTransaction, TransactionLog};
+pub use transactions::{FindUnlogged, Scan, TakeRow, TakeTransaction, TransactionLog};
 
+use crate::backup::counters::Margin;
 use crate::backup::{ConnectArgs, Only};
 use cmdline::connect::duration;
 use jiff::Timestamp;
@@ -90,6 +91,10 @@ pub struct Run {
     /// Begin with a point that needs no earlier file, such as after `verify` has found damage
     #[arg(long)]
     new_base: bool,
+    /// Begin an archive in S3 without --key-file. Whoever can read the bucket can then read all data
+    /// and the hashes of all passwords
+    #[arg(long, conflicts_with = "key_file")]
+    unencrypted: bool,
     /// Serve metrics for Prometheus on this address
     #[arg(long, value_name = "IP:PORT")]
     metrics: Option<SocketAddr>,
@@ -115,6 +120,8 @@ pub struct Restore {
     /// lacks the key that has sealed them
     #[arg(long, conflicts_with = "only")]
     without_secrets: bool,
+    #[command(flatten)]
+    margin: Margin,
     #[command(flatten)]
     only: Only,
     #[command(flatten)]
