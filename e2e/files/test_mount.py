@@ -1,7 +1,9 @@
 """`underpin mount` with ordinary programs."""
 
 import contextlib
+import ctypes
 import errno
+import fcntl
 import os
 import select
 import socket
@@ -304,12 +306,42 @@ def test_only_one_of_two_mounts_creates_a_directory(root, other):
             assert sum(threads.map(creates, [root / name, other / name])) == 1
 
 
-def test_only_one_of_two_mounts_creates_an_empty_file_exclusively(root, other):
-    first, second = (os.open(it / "lock", os.O_CREAT | os.O_EXCL) for it in [root, other])
-    os.close(first)
-    with pytest.raises(OSError) as raised:
-        os.close(second)
-    assert raised.value.errno == errno.ESTALE
+def test_only_one_of_two_mounts_creates_a_file_exclusively(s3, bucket, root, other):
+    def create(path):
+        return open(path, "xb", buffering=0)
+
+    def creates(path, both_have_tried=lambda: None):
+        with contextlib.suppress(FileExistsError), create(path):
+            both_have_tried()
+            return True
+        both_have_tried()
+        return False
+
+    def renames(old, new):
+        at_cwd, no_replace = -100, 1
+        return ctypes.CDLL(None).renameat2(at_cwd, bytes(old), at_cwd, bytes(new), no_replace) == 0
+
+    (other / "spare").write_bytes(b"spare")
+    with create(root / "lock") as file:
+        file.write(b"first")
+        assert not creates(other / "lock") and not renames(other / "spare", other / "lock")
+        with pytest.raises(FileExistsError):
+            (other / "lock").symlink_to("spare")
+        assert stored(s3, bucket) == {"in/spare": b"spare"}
+    assert not creates(other / "lock") and (other / "lock").read_bytes() == b"first"
+
+    # The name is free as soon as its file is deleted or renamed, even if that is still open.
+    for name, remove in [("a", os.unlink), ("b", lambda it: it.rename(root / "moved"))]:
+        with create(root / name):
+            remove(root / name)
+            with create(other / name) as file:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    assert renames(other / "spare", other / "free")
+
+    with ThreadPoolExecutor(2) as threads:
+        for name in map(str, range(10)):
+            waits = [threading.Barrier(2, timeout=120).wait] * 2
+            assert sum(threads.map(creates, [root / name, other / name], waits)) == 1
 
 
 def test_one_redirection_leaves_one_version(s3, bucket, root):

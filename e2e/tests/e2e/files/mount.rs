@@ -9,6 +9,7 @@ fn a_mount_reads_writes_and_locks_files() {
         "test_mount.py::test_writes_appear_when_a_file_is_closed",
         "test_mount.py::test_shell_tools",
         "test_mount.py::test_one_redirection_leaves_one_version",
+        "test_mount.py::test_only_one_of_two_mounts_creates_a_file_exclusively",
         "test_mount_locks.py::test_a_lock_file_guards_another_file",
     ];
     run(&tests, "6");

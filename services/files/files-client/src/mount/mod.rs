@@ -13,10 +13,12 @@
 //! | `posix` | kinds, modes, owners and times as metadata |
 //! | `staged` | the local copy of a file that is being written |
 //! | `locks`, `waiters` | file locks, also between mounts, and the programs that wait for them |
+//! | `leases` | what the mount holds in the cluster for its locks and for the names of new files |
 //! | `process` | who has sent a request |
 
 mod fuse;
 mod kept;
+mod leases;
 mod locks;
 mod posix;
 mod process;
@@ -30,7 +32,8 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use kit::cli::report::{self, Exit, Failed};
 use kit::cli::{Command, Remote};
-use locks::{Leases, Locks};
+use leases::{Leases, Purpose};
+use locks::Locks;
 use posix::{Access, Kind};
 use rustix::process::{getgid, getuid};
 use std::io;
@@ -95,11 +98,19 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     let mode = if args.allow_other { 0o666 } else { 0o644 };
     let defaults =
         Access { kind: Kind::File, mode, user: getuid().as_raw(), group: getgid().as_raw() };
-    let leases = Arc::new(Leases::new(client.clone(), Duration::from_secs(args.lock_lease)));
-    let (checked, renewed) = (Arc::clone(&leases), Arc::clone(&leases));
+    let ttl = Duration::from_secs(args.lock_lease);
+    let [leases, reservations] = [Purpose::Lock, Purpose::Reservation]
+        .map(|purpose| Arc::new(Leases::new(client.clone(), purpose, ttl)));
+    let checked = Arc::clone(&leases);
     let pins = kept::Pins::start(client.clone());
     let client = client.guarded(Arc::new(move || checked.check()));
-    let shared = Arc::new(tree::Shared::new(client, Arc::clone(&pins), root, defaults));
+    let shared = Arc::new(tree::Shared::new(
+        client,
+        Arc::clone(&pins),
+        Arc::clone(&reservations),
+        root,
+        defaults,
+    ));
     let (sender, events) = mpsc::channel();
     let files = fuse::Files::new(Arc::clone(&shared), sender);
     let needs = |error| failed(error).help("mounting needs /dev/fuse and the package fuse3");
@@ -108,13 +119,16 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     let kernel = session.notifier();
     let (tree, locks) = (Arc::clone(&shared), Locks::new(Arc::clone(&leases)));
     let waiters = std::thread::spawn(move || waiters::serve(&tree, locks, &events, &kernel));
-    std::thread::spawn(move || renewed.keep_renewing());
+    for renewed in [&leases, &reservations].map(Arc::clone) {
+        std::thread::spawn(move || renewed.keep_renewing());
+    }
     report::say(&format!("{} is mounted on {}", args.url, args.directory.display()));
     let ended = session.run().map_err(failed);
     // Files that were closed last may still be uploading.
     drop(waiters.join());
     shared.wait_until_idle();
     leases.release_all();
+    reservations.release_all();
     pins.end_all();
     ended
 }

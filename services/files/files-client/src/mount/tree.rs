@@ -3,6 +3,7 @@
 mod coherence;
 mod content;
 mod directories;
+mod reservations;
 mod turns;
 
 pub use coherence::Outdated;
@@ -77,6 +78,8 @@ struct Inode {
     /// change only with a lock.
     object: Object,
     staged: Option<Staged>,
+    /// The number of the lease that keeps its name until it has an object.
+    reservation: Option<u64>,
     is_downloading: bool,
     /// While it is open for reading: its bytes, as far as `staged` lacks them.
     kept: Option<Kept>,

@@ -2,15 +2,14 @@
 //!
 //! The programs of one mount exclude each other by byte [`ranges`]. Between mounts, a lock covers
 //! the whole file, because an upload replaces all of it: while a file has locks here, the mount has
-//! a [lease](leases) on its name in their strongest mode. After the mount has got a lease, it
+//! a [lease](super::leases) on its name in their strongest mode. After the mount has got a lease, it
 //! forgets what it has cached, and before it gives one up, it stores what the holders have written.
 
-mod leases;
 mod ranges;
 
-pub use leases::Leases;
 pub use ranges::{END, Lock};
 
+use super::leases::Leases;
 use super::process::{self, Processes};
 use super::tree::{Outdated, Result, Tree};
 use crate::client::lease::{Mode, Outcome};

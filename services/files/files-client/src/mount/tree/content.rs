@@ -36,10 +36,12 @@ impl Tree<'_> {
         self.remote(|client| client.check_guard()).map_err(errno)?;
         let metadata = Change::from(access).metadata(self.shared.defaults);
         let staged = Staged::create(metadata, is_exclusive)?;
+        let reservation = is_exclusive.then(|| self.reserve_for_file(&key)).transpose()?;
         self.unname(&key);
         let number = self.remember(key, None)?.inode;
         let inode = self.inode(number)?;
         (inode.staged, inode.written) = (Some(staged), Some(SystemTime::now()));
+        inode.reservation = reservation;
         Ok((self.attributes(number)?, self.open(number, Intent { reads: false, writes: true })?))
     }
 
@@ -128,6 +130,9 @@ impl Tree<'_> {
             || writers.iter().any(|handle| self.buffers.contains_key(handle));
         let url = self.url(&key);
         let uploaded = self.remote(|client| staged.upload(client, &url, is_read, &writers));
+        if uploaded.is_ok() {
+            self.end_reservation(number);
+        }
         let inode = self.inode(number)?;
         let staged = inode.staged.insert(staged);
         match uploaded.map_err(transfer_errno)? {
@@ -227,6 +232,7 @@ impl Tree<'_> {
 
     fn unstage(&mut self, number: u64) -> Result<()> {
         let flushed = self.flush(number);
+        self.end_reservation(number);
         let inode = self.inode(number)?;
         (inode.staged, inode.kept, inode.users) = (None, None, Processes::new());
         flushed

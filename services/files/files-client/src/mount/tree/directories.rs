@@ -39,7 +39,8 @@ impl Tree<'_> {
     ) -> Result<Attributes> {
         let key = self.child(parent, name)?;
         let now = Access { mode: 0, kind: Kind::Link, ..self.shared.defaults };
-        let object = self.create_object(&key, Change::from(access).metadata(now), target)?;
+        let metadata = Change::from(access).metadata(now);
+        let object = self.unless_reserved(&key, |it| it.create_object(&key, metadata, target))?;
         self.outdate(&key);
         let link = self.remember(key, Some(object))?;
         self.inode(link.inode)?.target = Some(Bytes::copy_from_slice(target));
@@ -82,7 +83,10 @@ impl Tree<'_> {
         }
         let renamed = |key: &str| format!("{new}{}", &key[old.len()..]);
         let pairs = Vec::from_iter(keys.iter().map(|key| (key.clone(), renamed(key))));
-        self.remote(|client| client.rename(root, &pairs, replace)).map_err(errno)?;
+        let rename =
+            |it: &mut Self| it.remote(|client| client.rename(root, &pairs, replace)).map_err(errno);
+        if replace || is_directory { rename(self) } else { self.unless_reserved(&new, rename) }?;
+        self.end_reservation_of(&new);
         for (key, number) in moved {
             // The flush has outdated a file whose appended bytes were merged, and the kernel may
             // have forgotten others.
@@ -169,6 +173,7 @@ impl Tree<'_> {
     fn delete(&mut self, parent: u64, key: &str) -> Result<()> {
         let url = self.url(key);
         self.remote(|client| client.delete(&url)).map_err(errno)?;
+        self.end_reservation_of(key);
         self.unname(key);
         self.inode(parent)?.is_kept = true;
         Ok(())

@@ -6,6 +6,7 @@
 
 use super::{Inodes, Tree};
 use crate::mount::kept::Pins;
+use crate::mount::leases::Leases;
 use crate::mount::posix::Access;
 use crate::{Client, Url};
 use std::ffi::OsString;
@@ -16,6 +17,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 pub struct Shared {
     pub(super) client: Client,
     pub(super) pins: Arc<Pins>,
+    pub(super) reservations: Arc<Leases>,
     /// The prefix of all keys. It is empty or ends in `/`.
     pub(super) root: Url,
     /// The access to a file that has stored none.
@@ -58,9 +60,15 @@ struct Scope {
 }
 
 impl Shared {
-    pub fn new(client: Client, pins: Arc<Pins>, root: Url, defaults: Access) -> Shared {
+    pub fn new(
+        client: Client,
+        pins: Arc<Pins>,
+        reservations: Arc<Leases>,
+        root: Url,
+        defaults: Access,
+    ) -> Shared {
         let inodes = Mutex::new(Inodes::new(&root.key));
-        Shared { client, pins, root, defaults, inodes, turn_ended: Condvar::new() }
+        Shared { client, pins, reservations, root, defaults, inodes, turn_ended: Condvar::new() }
     }
 
     /// The tree, without a turn.

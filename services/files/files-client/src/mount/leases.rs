@@ -1,4 +1,5 @@
-//! The leases that this mount has in the cluster: one for each inode that has a lock.
+//! The leases that this mount has in the cluster: one for each inode that has a lock, and one for
+//! each name that it has reserved for a new file.
 
 use crate::client::lease::{Mode, Outcome, Step};
 use crate::client::{self, Client, Url};
@@ -12,8 +13,16 @@ use std::time::{Duration, Instant, SystemTime};
 /// How often a request is sent. After a failure, the next one goes to another node.
 const TRIES: usize = 3;
 
+/// What leases are for. Those with different purposes do not exclude each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Lock,
+    Reservation,
+}
+
 pub struct Leases {
     client: Client,
+    purpose: Purpose,
     /// Tells this mount from all others.
     mount: u64,
     ttl: Duration,
@@ -31,10 +40,10 @@ struct Lease {
 }
 
 impl Leases {
-    pub fn new(client: Client, ttl: Duration) -> Leases {
+    pub fn new(client: Client, purpose: Purpose, ttl: Duration) -> Leases {
         let mount = RandomState::new().hash_one(std::process::id());
         let (sequence, held) = Default::default();
-        Leases { client, mount, ttl, sequence, held }
+        Leases { client, purpose, mount, ttl, sequence, held }
     }
 
     /// The object whose name an inode has leased.
@@ -111,7 +120,10 @@ impl Leases {
             match (lease, outcome) {
                 (Some(lease), Ok(Outcome::Done)) => lease.confirmed = sent,
                 (Some(lease), Ok(Outcome::Lost)) => {
-                    old.report(Some(lease));
+                    // A file that has lost its reservation reports the conflict when it is closed.
+                    if self.purpose == Purpose::Lock {
+                        old.report(Some(lease));
+                    }
                     lease.is_lost = true;
                 }
                 _ => {}
@@ -121,6 +133,11 @@ impl Leases {
 
     fn send(&self, inode: u64, url: &Url, step: Step) -> client::Result<Outcome> {
         let holder = format!("{:x}-{inode}", self.mount);
+        let url = &match self.purpose {
+            Purpose::Lock => url.clone(),
+            // No file of a mount has such a key, so none can be locked under it.
+            Purpose::Reservation => url.with_key(format!("{}//", url.key)),
+        };
         let send = || {
             let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
             self.client.lease(url, (&holder, sequence), step, self.ttl)
