@@ -1,5 +1,6 @@
 """confluent-kafka administers users, and changes a group's protocol. The Java checks go further."""
 
+import json
 import os
 import subprocess
 
@@ -13,6 +14,7 @@ from common import (
     read_all,
     send,
     settings,
+    take,
     topic,
     until,
     values,
@@ -119,6 +121,27 @@ def test_a_group_changes_its_protocol_in_a_rolling_restart():
         until("an even assignment", is_even)
     for member in members:
         member.close()
+
+
+def test_a_consumer_that_is_stuck_at_its_first_record_is_behind():
+    orders, producer = topic(2), ck.Producer(settings())
+    send(producer, orders, [b"a", b"b"], partition=0)
+    send(producer, orders, [b"c", b"d", b"e"], partition=1)
+
+    def lags(group):
+        shown = json.loads(underpin("group", "show", group, "--json"))
+        return shown["lag"], [(it["offset"], it["lag"]) for it in shown["offsets"]]
+
+    for protocol in ["classic", "consumer"]:
+        group = name(protocol)
+        reader = consumer(group, group_protocol=protocol, enable_auto_commit=False)
+        reader.subscribe([orders])
+        take(reader, 1)
+        assert lags(group) == (5, [(None, 2), (None, 3)])
+        reader.close()
+        assert lags(group) == (5, [(None, 2), (None, 3)])
+        underpin("group", "reset", group, orders, "--partition", "0", "--to", "latest")
+        assert lags(group) == (3, [(2, 0), (None, 3)])
 
 
 main(globals())

@@ -49,6 +49,9 @@ pub struct Group {
     pub details: Bytes,
     /// The coordinator that has written it last, if that is known.
     pub owner: Option<Owner>,
+    /// The topics that its members subscribe to, or that its last members did. They are stored only
+    /// together with an owner.
+    pub topics: Vec<String>,
 }
 
 /// The node that may write a group's offsets.
@@ -129,6 +132,8 @@ impl Group {
             if let Some(Owner { node, fence }) = self.owner {
                 row.u64(node);
                 row.i64(fence);
+                row.u32(self.topics.len() as u32);
+                self.topics.iter().for_each(|topic| row.blob(topic.as_bytes()));
             }
         })
     }
@@ -142,7 +147,9 @@ impl Group {
             } else {
                 None
             };
-            Ok(Group { kind, protocol_type, state, members, changed_ms, details, owner })
+            let count = if row.left() > 0 { row.u32()? } else { 0 };
+            let topics = (0..count).map(|_| text(row)).collect::<std::result::Result<_, _>>()?;
+            Ok(Group { kind, protocol_type, state, members, changed_ms, details, owner, topics })
         })
     }
 }

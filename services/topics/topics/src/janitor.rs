@@ -119,9 +119,9 @@ impl LagMetrics {
         let (groups, mut lags) = (topics.groups().list().await?, BTreeMap::new());
         if !groups.is_empty() {
             let mut survey = Survey::new(topics).await?;
-            for (group, _) in groups {
-                for position in survey.positions(&group).await? {
-                    *lags.entry([group.clone(), position.topic.name.clone()]).or_default() +=
+            for (name, group) in groups {
+                for position in survey.positions(&name, &group).await? {
+                    *lags.entry([name.clone(), position.topic.name.clone()]).or_default() +=
                         position.lag();
                 }
             }
@@ -183,6 +183,8 @@ mod tests {
         partition.produce(&vec![record("k", "v", 0); 10]).await.unwrap();
         let offsets = Offsets::from([(partition.id(), Offset { offset: 3, ..Offset::default() })]);
         topics.groups().reset("a\"b\n", &offsets).await.unwrap();
+        let none = Offsets::from([(partition.id(), Offset { offset: -1, ..Offset::default() })]);
+        topics.groups().reset("stuck", &none).await.unwrap();
         tokio::time::sleep(Duration::from_secs(20)).await;
         let text = context.metrics().text(1);
         assert!(
@@ -191,7 +193,8 @@ mod tests {
         );
         assert!(text.contains(r#"quota_bytes{topic="orders",node="1"} 9000"#), "{text}");
         assert!(text.contains(r#"quota_used_bytes{topic="orders",node="1"}"#), "{text}");
-        assert!(text.contains(r#"consumer_lag_max{node="1"} 7"#), "{text}");
+        assert!(text.contains(r#"lag{group="stuck",topic="orders",node="1"} 10"#), "{text}");
+        assert!(text.contains(r#"consumer_lag_max{node="1"} 10"#), "{text}");
 
         topics.catalog().delete("orders", None).await.unwrap();
         tokio::time::sleep(Duration::from_secs(330)).await;

@@ -1,10 +1,10 @@
 //! How far consumer groups are behind.
 
 use crate::catalog::FAN_OUT;
-use crate::{Offset, Offsets, Result, Topic, Topics};
+use crate::{Group, Offset, Offsets, Result, Topic, Topics};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use handle::db::log::{Bounds, LogId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A group's place in one partition.
@@ -20,36 +20,39 @@ pub struct Position {
 /// Finds the positions of groups. It asks each partition once, however many groups read it.
 pub struct Survey<'a> {
     topics: &'a Topics,
-    catalog: BTreeMap<u128, Arc<Topic>>,
+    catalog: BTreeMap<String, Arc<Topic>>,
+    /// The names of the topics, by their ids.
+    names: BTreeMap<u128, String>,
     bounds: BTreeMap<u128, Vec<Bounds>>,
 }
 
 impl Position {
-    /// How many offsets lie ahead of the group. Deleted ones don't count. A partition without a
-    /// commit has no lag, because it is unknown where the group would begin.
+    /// How many offsets lie ahead of the group. Deleted ones don't count. Without a commit, all
+    /// others do: a consumer that is stuck at its first record never commits.
     pub fn lag(&self) -> u64 {
         let committed = self.committed.as_ref().and_then(|one| u64::try_from(one.offset).ok());
-        committed.map_or(0, |offset| self.bounds.end.saturating_sub(offset.max(self.bounds.start)))
+        self.bounds.end.saturating_sub(committed.unwrap_or(0).max(self.bounds.start))
     }
 }
 
 impl Survey<'_> {
     pub async fn new(topics: &Topics) -> Result<Survey<'_>> {
-        let catalog =
-            topics.catalog().list().await?.iter().map(|one| (one.id, one.clone())).collect();
-        Ok(Survey { topics, catalog, bounds: BTreeMap::new() })
+        let all = topics.catalog().list().await?;
+        let catalog = all.iter().map(|one| (one.name.clone(), one.clone())).collect();
+        let names = all.iter().map(|one| (one.id, one.name.clone())).collect();
+        Ok(Survey { topics, catalog, names, bounds: BTreeMap::new() })
     }
 
-    /// A group's positions in all partitions of the topics for which it has offsets.
-    pub async fn positions(&mut self, group: &str) -> Result<Vec<Position>> {
-        let offsets = self.topics.groups().offsets(group).await?;
-        let read = offsets.keys().filter_map(|log| self.catalog.get(&log.set));
-        let read: BTreeMap<_, _> = read.map(|topic| (topic.name.clone(), topic.clone())).collect();
+    /// A group's positions in all partitions of the topics that it subscribes to or has offsets for.
+    pub async fn positions(&mut self, name: &str, group: &Group) -> Result<Vec<Position>> {
+        let offsets = self.topics.groups().offsets(name).await?;
+        let committed = offsets.keys().filter_map(|log| self.names.get(&log.set));
+        let read = BTreeSet::from_iter(committed.chain(&group.topics));
         let mut positions = Vec::new();
-        for topic in read.into_values() {
+        for topic in read.into_iter().filter_map(|name| self.catalog.get(name)) {
             let all = match self.bounds.remove(&topic.id) {
                 Some(known) => known,
-                None => bounds(self.topics, &topic).await?,
+                None => bounds(self.topics, topic).await?,
             };
             positions.extend((0..).zip(&all).map(|(partition, bounds)| {
                 let committed = offsets.get(&LogId { set: topic.id, partition }).cloned();

@@ -11,7 +11,7 @@ use super::{Client, Effects, GROUP_BYTES_MAX, MEMBERS_MAX, Reply, Ticket};
 use crate::wire::codec::{Codec, message};
 use crate::wire::*;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A group of the classic protocol.
@@ -152,6 +152,13 @@ impl ClassicGroup {
         protocols.any(|protocol| {
             subscription(&protocol.metadata).is_none_or(|all| all.iter().any(|name| name == topic))
         })
+    }
+
+    /// The topics that its members subscribe to. Only consumers name any.
+    pub fn topics(&self) -> BTreeSet<String> {
+        let members = self.members.values().filter(|_| self.protocol_type() == "consumer");
+        let protocols = members.filter_map(|member| member.stored.protocols.first());
+        protocols.filter_map(|protocol| subscription(&protocol.metadata)).flatten().collect()
     }
 
     /// Handles JoinGroup. The answer is a [`Reply`] for `ticket`, now or when the rebalance ends.

@@ -12,7 +12,7 @@ use super::{Client, Effects, MEMBERS_MAX};
 use crate::wire::codec::message;
 use crate::wire::*;
 use migration::ClassicMember;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The epoch with which a member leaves.
@@ -122,6 +122,11 @@ impl ConsumerGroup {
 
     pub fn is_subscribed(&self, topic: &str) -> bool {
         self.members().flat_map(|member| &member.topics).any(|one| one.name == topic)
+    }
+
+    /// The topics that its members subscribe to.
+    pub fn topics(&self) -> BTreeSet<String> {
+        self.members().flat_map(|member| &member.topics).map(|one| one.name.clone()).collect()
     }
 
     pub fn heartbeat(

@@ -70,6 +70,10 @@ struct Loaded {
     /// The generation in that version of the row.
     generation: i32,
     owner: Option<Owner>,
+    /// The topics in its row.
+    topics: Vec<String>,
+    /// Whether the row is from a release that did not store them.
+    lacks_topics: bool,
     waiting: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     tickets: u64,
 }
@@ -222,7 +226,9 @@ impl Coordinator {
         let (row, version) = self.topics.groups().get(name).await?.unwrap_or_default();
         let group = Group::restore(&row, self.db().now(), self.session_timeout)?;
         let (generation, waiting) = (group.generation(), BTreeMap::new());
-        Ok(Loaded { group, version, generation, owner: row.owner, waiting, tickets: 0 })
+        let topics::Group { owner, topics, .. } = row;
+        let lacks_topics = group.topics().is_some_and(|current| current != topics);
+        Ok(Loaded { group, version, generation, owner, topics, lacks_topics, waiting, tickets: 0 })
     }
 
     /// Writes this node into the group's row unless it is there, and changes nothing else.
@@ -262,7 +268,7 @@ impl Coordinator {
 
     async fn store(&self, name: &str, loaded: &mut Loaded, row: topics::Group) -> Result<(), Code> {
         loaded.version = self.topics.groups().store(name, &row, loaded.version).await?;
-        loaded.owner = row.owner;
+        (loaded.owner, loaded.topics) = (row.owner, row.topics);
         Ok(())
     }
 
@@ -277,12 +283,14 @@ impl Coordinator {
         let (from, to) = (loaded.generation, loaded.group.generation());
         assert!(from <= to, "the generation of {name:?} went back from {from} to {to}");
         assert!(from == to || effects.store, "generation {to} of {name:?} would not be stored");
-        if effects.store {
+        if effects.store || loaded.lacks_topics {
             let owner = Some(self.successor(name, loaded.owner).await?);
             let changed_ms = self.topics.now_ms().await?;
-            let row = topics::Group { changed_ms, owner, ..loaded.group.row() };
+            // A consumer that crashes at its first record must stay behind after it has left.
+            let topics = loaded.group.topics().unwrap_or_else(|| loaded.topics.clone());
+            let row = topics::Group { changed_ms, owner, topics, ..loaded.group.row() };
             self.store(name, loaded, row).await?;
-            loaded.generation = to;
+            (loaded.generation, loaded.lacks_topics) = (to, false);
         }
         for (ticket, reply) in effects.replies {
             if let Some(sender) = loaded.waiting.remove(&ticket) {

@@ -32,6 +32,8 @@ use std::time::Duration;
 const MEMBERS_MAX: usize = 2_000;
 /// The most bytes of all members' metadata. With the assignments it must fit in one value.
 const GROUP_BYTES_MAX: usize = 2 << 20;
+/// The most topics that a group's row names as subscribed, since they are in that value too.
+const STORED_TOPICS_MAX: usize = 1_000;
 
 /// A group of either protocol. It changes the protocol while it is empty, or by a
 /// [migration](consumer::migration). Its generation counts on either way, since a member of the
@@ -116,7 +118,7 @@ impl Group {
         })
     }
 
-    /// Its row, without the time and the owner.
+    /// Its row, without the time, the owner and the topics.
     pub fn row(&self) -> topics::Group {
         let (kind, protocol_type, state, details) = match self {
             Group::Classic(group) => {
@@ -135,7 +137,7 @@ impl Group {
             members: self.member_count() as u32,
             changed_ms: 0,
             details,
-            owner: None,
+            ..topics::Group::default()
         }
     }
 
@@ -176,6 +178,15 @@ impl Group {
             });
         }
         if let Group::Consumer(group) = self { Ok(group) } else { Err(Code::GROUP_ID_NOT_FOUND) }
+    }
+
+    /// The topics that its members subscribe to, in order, unless it has no members.
+    pub fn topics(&self) -> Option<Vec<String>> {
+        let topics = match self {
+            Group::Classic(group) => group.topics(),
+            Group::Consumer(group) => group.topics(),
+        };
+        (self.member_count() > 0).then(|| topics.into_iter().take(STORED_TOPICS_MAX).collect())
     }
 
     pub fn is_subscribed(&self, topic: &str) -> bool {

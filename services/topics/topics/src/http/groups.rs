@@ -55,7 +55,8 @@ pub(super) async fn list(session: Session) -> Answer {
     let (mut survey, mut groups) = (Survey::new(&session.topics).await?, Vec::new());
     for (name, group) in session.topics.groups().list().await? {
         if session.context.may(&session.caller, &GROUP, &name) {
-            groups.push(summary(&name, &group, &visible(&session, &mut survey, &name).await?));
+            let positions = visible(&session, survey.positions(&name, &group).await?);
+            groups.push(summary(&name, &group, &positions));
         }
     }
     Ok(Json(json!({"groups": groups})))
@@ -65,7 +66,8 @@ pub(super) async fn show(session: Session, Path(name): Path<String>) -> Answer {
     session.authorize(&GROUP, &name)?;
     let found = session.topics.groups().get(&name).await?;
     let (group, _) = found.ok_or_else(|| Error::NoSuchGroup(name.clone()))?;
-    let positions = visible(&session, &mut Survey::new(&session.topics).await?, &name).await?;
+    let mut survey = Survey::new(&session.topics).await?;
+    let positions = visible(&session, survey.positions(&name, &group).await?);
     let describe = |position: &Position| {
         json!({
             "topic": position.topic.name,
@@ -143,14 +145,9 @@ pub(super) async fn delete(session: Session, Path(name): Path<String>) -> Answer
     Ok(Json(json!({"name": name})))
 }
 
-async fn visible(
-    session: &Session,
-    survey: &mut Survey<'_>,
-    group: &str,
-) -> crate::Result<Vec<Position>> {
-    let mut positions = survey.positions(group).await?;
+fn visible(session: &Session, mut positions: Vec<Position>) -> Vec<Position> {
     positions.retain(|position| session.may_see(&position.topic.name));
-    Ok(positions)
+    positions
 }
 
 fn summary(name: &str, group: &Group, positions: &[Position]) -> Value {
