@@ -9,7 +9,7 @@ use sql_types::{Error, Result, Value};
 use super::editor::{Change, Editor, Image};
 use super::ids::Ids;
 use super::messages::{Messages, check_field, convert_for, trim_fields};
-use super::values::{Place, forgive};
+use super::values::{Place, forgive, is_identical};
 use super::{Assignment, BATCH_ROWS, OWN, OnDuplicate, TableWriter, Target};
 use crate::bind::{Bindings, bulk_rows};
 use crate::errors::store_error;
@@ -401,10 +401,8 @@ impl<'w> Inserter<'w> {
                 Box::pin(self.update(upsert, &key, &image, row, run)).await?;
                 false
             }
+            None if may_overwrite => Box::pin(self.replace(&image, run)).await.map(|()| true)?,
             _ => {
-                if may_overwrite && self.on_duplicate == OnDuplicate::Replace {
-                    Box::pin(self.make_room(&image, run)).await?;
-                }
                 let inserted = self.editor.commit_row(change, self.ignores(), run).await?;
                 self.duplicates += u64::from(!inserted);
                 inserted
@@ -429,25 +427,45 @@ impl<'w> Inserter<'w> {
         Ok(())
     }
 
-    /// Deletes the rows that `new` would duplicate.
-    async fn make_room(&mut self, new: &Image, run: &mut Run<'_>) -> Result<()> {
+    /// Writes `new` in place of the rows that it duplicates. Like MySQL, it deletes them, but updates
+    /// the duplicate in the last unique key if no trigger and no foreign key can tell the difference.
+    async fn replace(&mut self, new: &Image, run: &mut Run<'_>) -> Result<()> {
         let (target, change) = (self.target(), Change::insert(new));
+        let may_update =
+            target.children.is_empty() && !self.editor.writer.fires(TriggerEvent::Delete);
         while let Some((index, key)) = self.editor.duplicate(OWN, change, run).await? {
             let old = self.existing(&key, run).await?;
             self.editor.writer.check_replaceable(&old.row.values, run).await?;
+            let is_last = target.layout.indexes[index + 1..].iter().all(|index| !index.unique);
+            if may_update && is_last {
+                return self.overwrite(&old, new, run).await;
+            }
             let deletion = Change { old: Some(&old), new: None };
             self.editor.before_delete(&old, run).await?;
             self.editor.commit_row(deletion, false, run).await?;
             self.editor.fire(Timing::After, deletion, run).await?;
-            // MySQL updates in place after the last unique key, and then counts no equal row.
-            let last = target.layout.indexes[index + 1..].iter().all(|index| !index.unique);
-            let is_plain =
-                target.children.is_empty() && !self.editor.writer.fires(TriggerEvent::Delete);
-            if !(last && is_plain && old.row.values == new.row.values) {
-                self.outcome.affected_rows += 1;
-                self.duplicates += 1;
-            }
+            self.outcome.affected_rows += 1;
+            self.duplicates += 1;
         }
+        self.editor.commit_row(change, false, run).await.map(drop)
+    }
+
+    /// Updates a row for a REPLACE. An equal row is neither written nor counted as deleted.
+    async fn overwrite(&mut self, old: &Image, new: &Image, run: &mut Run<'_>) -> Result<()> {
+        let target = self.target();
+        let differs = old.row.values.iter().zip(&new.row.values).any(|(a, b)| !is_identical(a, b));
+        if target.table().kind == TableKind::Offsets {
+            // The old offset may be of an earlier topic with this name, which an update refuses.
+            self.editor.commit_row(Change { old: Some(old), new: None }, false, run).await?;
+            self.editor.commit_row(Change::insert(new), false, run).await?;
+        } else if differs {
+            let new = Image::of_values(target, new.row.values.clone(), &old.row.key, run)?;
+            let change = Change { old: Some(old), new: Some(&new) };
+            self.editor.prepare(OWN, &[change], run).await?;
+            self.editor.commit_row(change, false, run).await?;
+        }
+        self.outcome.affected_rows += u64::from(differs);
+        self.duplicates += u64::from(differs);
         Ok(())
     }
 
