@@ -1,9 +1,8 @@
 //! The definitions in the binlog mean on a replica what they meant in their session.
 
-use super::servers::{Client, MySql, Underpin};
+use super::servers::{Client, MySql, Underpin, binlog_packets};
 use super::{BY_GTID, LEDGER};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 /// Statements about temporary tables that hide stored ones.
 const TEMPORARY: &str = "USE shop;
@@ -80,36 +79,7 @@ fn run_all(underpin: &Underpin) -> Client {
 
 /// The packets with the query events of the first binlog file.
 fn query_events(server: SocketAddr) -> Vec<Vec<u8>> {
-    let stream = TcpStream::connect(server).unwrap();
-    let read = || {
-        let mut header = [0; 4];
-        (&stream).read_exact(&mut header).unwrap();
-        let mut payload = vec![0; (u32::from_le_bytes(header) & 0xff_ffff) as usize];
-        (&stream).read_exact(&mut payload).unwrap();
-        assert_ne!(payload[0], 0xff, "{}", String::from_utf8_lossy(&payload));
-        payload
-    };
-    let send = |sequence: u32, payload: &[u8]| {
-        let header = (payload.len() as u32 | (sequence << 24)).to_le_bytes();
-        (&stream).write_all(&[&header, payload].concat()).unwrap();
-    };
-    read();
-    // Protocol 4.1 with a plugin, as root without a password.
-    send(
-        1,
-        &[b"\0\x82\x08\0\0\0\0\x01\x2d", &[0; 23][..], b"root\0\0mysql_native_password\0"].concat(),
-    );
-    // The server may ask for the password again, under another plugin.
-    if read()[0] == 0xfe {
-        send(3, b"");
-        read();
-    }
-    send(0, b"\x03SET @source_binlog_checksum = 'CRC32'");
-    read();
-    // COM_BINLOG_DUMP from position 4, which ends at the end of the binlog.
-    send(0, b"\x12\x04\0\0\0\x01\0\0\0\0\0binlog.000001");
-    let events = std::iter::repeat_with(read).take_while(|packet| packet[0] == 0);
-    events.filter(|packet| packet[5] == 2).collect()
+    binlog_packets(server).into_iter().filter(|packet| packet[5] == 2).collect()
 }
 
 /// The statements of that file, without `BEGIN`.

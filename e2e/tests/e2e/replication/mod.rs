@@ -14,6 +14,7 @@ mod lost_source;
 mod migration;
 mod recopy;
 mod restored;
+mod row_events;
 mod search;
 mod servers;
 mod standby;

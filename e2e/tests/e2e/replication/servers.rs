@@ -3,7 +3,8 @@
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder, Row};
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 pub use underpin_e2e::mysql::MySql;
@@ -175,6 +176,39 @@ impl Underpin {
         let values = lines.lines().filter(|line| !line.is_empty());
         values.map(|line| serde_json::from_str(line).unwrap()).collect()
     }
+}
+
+/// The packets of a dump from the first binlog file on. Each has a zero, and then an event.
+pub fn binlog_packets(server: SocketAddr) -> Vec<Vec<u8>> {
+    let stream = TcpStream::connect(server).unwrap();
+    let read = || {
+        let mut header = [0; 4];
+        (&stream).read_exact(&mut header).unwrap();
+        let mut payload = vec![0; (u32::from_le_bytes(header) & 0xff_ffff) as usize];
+        (&stream).read_exact(&mut payload).unwrap();
+        assert_ne!(payload[0], 0xff, "{}", String::from_utf8_lossy(&payload));
+        payload
+    };
+    let send = |sequence: u32, payload: &[u8]| {
+        let header = (payload.len() as u32 | (sequence << 24)).to_le_bytes();
+        (&stream).write_all(&[&header, payload].concat()).unwrap();
+    };
+    read();
+    // Protocol 4.1 with a plugin, as root without a password.
+    send(
+        1,
+        &[b"\0\x82\x08\0\0\0\0\x01\x2d", &[0; 23][..], b"root\0\0mysql_native_password\0"].concat(),
+    );
+    // The server may ask for the password again, under another plugin.
+    if read()[0] == 0xfe {
+        send(3, b"");
+        read();
+    }
+    send(0, b"\x03SET @source_binlog_checksum = 'CRC32'");
+    read();
+    // COM_BINLOG_DUMP from position 4, which ends at the end of the binlog.
+    send(0, b"\x12\x04\0\0\0\x01\0\0\0\0\0binlog.000001");
+    std::iter::repeat_with(read).take_while(|packet| packet[0] == 0).collect()
 }
 
 pub fn output(command: &mut Command) -> Vec<u8> {

@@ -55,6 +55,7 @@ pub fn row_changed(
         foreign_key_checks: session.variables.settings.foreign_key_checks,
         generated_under: generated::settings_to_log(session, txn, table, change)?,
         audience: Audience::All,
+        cluster_version: session.engine().context.cluster_version(),
     };
     session.binlog.recorder.row_changed(txn, table, change, settings)?;
     change.1.map_or(Ok(()), |row| assertion::record(session, txn, table, row))
@@ -67,8 +68,12 @@ pub fn for_changefeeds(
     table: &Arc<Table>,
     change: (Option<&[Value]>, Option<&[Value]>),
 ) -> Result<()> {
-    let audience = Audience::Changefeeds;
-    let settings = RowSettings { foreign_key_checks: true, generated_under: None, audience };
+    let settings = RowSettings {
+        foreign_key_checks: true,
+        generated_under: None,
+        audience: Audience::Changefeeds,
+        cluster_version: session.engine().context.cluster_version(),
+    };
     session.binlog.recorder.row_changed(txn, table, change, settings)
 }
 

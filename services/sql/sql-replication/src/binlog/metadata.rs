@@ -4,6 +4,7 @@
 //! labels, or be two that have changed places. The map's optional fields have the sign and the
 //! character set with `binlog_row_metadata=MINIMAL`, which is MySQL's default, and all with `FULL`.
 
+use super::collations::OF_STRINGS;
 use super::value::{BLOB, Format, GEOMETRY, STRING};
 use super::{Decoded, ReadExt};
 use base::codec::Reader;
@@ -14,14 +15,11 @@ use std::collections::BTreeMap;
 
 /// The tags of the optional fields.
 pub const SIGNS: u8 = 1;
-const DEFAULT_COLLATION: u8 = 2;
-pub const COLLATIONS: u8 = 3;
 pub const NAMES: u8 = 4;
 pub const SET_LABELS: u8 = 5;
 pub const ENUM_LABELS: u8 = 6;
 pub const KEY: u8 = 8;
 pub const KEY_WITH_PREFIXES: u8 = 9;
-pub const LABEL_COLLATIONS: u8 = 11;
 
 /// The optional fields of a table map, by their tags.
 pub type Fields = BTreeMap<u8, Reader>;
@@ -62,6 +60,12 @@ pub fn has_sign(ty: &Type) -> bool {
     ty.is_integer() || matches!(ty.kind, Kind::Year | Kind::Decimal | Kind::Float | Kind::Double)
 }
 
+/// Whether a column of this type is in the list of collations for ENUM and SET, or else whether it is
+/// in that for other strings.
+pub fn is_in_list(ty: &Type, for_labels: bool) -> bool {
+    ty.is_string() && !ty.is_spatial() && matches!(ty.kind, Kind::Enum | Kind::Set) == for_labels
+}
+
 /// For each column that has a sign, whether it is unsigned. It is empty without that field.
 pub fn signs(fields: &mut Fields) -> impl Iterator<Item = bool> + use<> {
     let bytes = fields.remove(&SIGNS).map(|mut signs| signs.rest()).unwrap_or_default();
@@ -78,7 +82,7 @@ pub fn mismatches(
     // Unlike MySQL, MariaDB lists a collation for a spatial column too.
     let is_listed = |format: Format| has_collation(format) || is_mariadb && format.code == GEOMETRY;
     let text_count = formats.iter().filter(|format| is_listed(**format)).count();
-    let mut collations = collations(&mut fields, text_count)?.into_iter();
+    let mut collations = OF_STRINGS.decode(&mut fields, text_count)?.into_iter();
     let (mut signs, mut found) = (signs(&mut fields), BTreeMap::new());
     let names: Vec<Bytes> = match fields.get_mut(&NAMES) {
         Some(input) => formats.iter().map(|_| input.packed_bytes()).collect::<Decoded<_>>()?,
@@ -150,20 +154,6 @@ impl Mismatch {
 
 fn has_collation(Format { code, parameters }: Format) -> bool {
     code == 15 || code == BLOB || code == STRING && !matches!(parameters[0], 247 | 248)
-}
-
-/// The collations of so many strings. A map lists all of them, or the commonest and the exceptions.
-fn collations(fields: &mut Fields, count: usize) -> Decoded<Vec<u64>> {
-    if let Some(all) = fields.get_mut(&COLLATIONS) {
-        return (0..count).map(|_| all.packed()).collect();
-    }
-    let Some(input) = fields.get_mut(&DEFAULT_COLLATION) else { return Ok(Vec::new()) };
-    let mut all = vec![input.packed()?; count];
-    while input.left() > 0 {
-        let (index, id) = (input.packed()?, input.packed()?);
-        all.iter_mut().skip(index as usize).take(1).for_each(|slot| *slot = id);
-    }
-    Ok(all)
 }
 
 /// How the collation with this number writes text otherwise than our column does, if it does.

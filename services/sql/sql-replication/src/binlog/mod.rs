@@ -4,6 +4,7 @@
 //! those that carry rows.
 
 pub mod checksum;
+pub mod collations;
 pub mod compression;
 mod decimal;
 pub mod event;

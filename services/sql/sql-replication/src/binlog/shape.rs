@@ -1,9 +1,9 @@
 //! A table as its table map describes it, for readers that do not have its definition of that time.
 
+use super::collations::{OF_LABELS, OF_STRINGS};
 use super::event::Event;
 use super::metadata::{
-    self, COLLATIONS, ENUM_LABELS, Fields, KEY, KEY_WITH_PREFIXES, LABEL_COLLATIONS, NAMES,
-    SET_LABELS, has_sign,
+    self, ENUM_LABELS, Fields, KEY, KEY_WITH_PREFIXES, NAMES, SET_LABELS, has_sign, is_in_list,
 };
 use super::table::TableMap;
 use super::value::{BLOB, Format, GEOMETRY};
@@ -34,10 +34,14 @@ impl Shape {
             ty.nullable = nullable[index / 8] >> (index % 8) & 1 == 1;
             if has_sign(&ty) {
                 ty.unsigned = signs.next().unwrap_or_default();
-            } else if ty.is_string() && !ty.is_spatial() {
-                describe_string(&mut ty, &mut fields)?;
             }
             columns.push((text(&field(&mut fields, NAMES)?.packed_bytes()?), ty));
+        }
+        for (list, for_labels) in [(OF_STRINGS, false), (OF_LABELS, true)] {
+            let types = columns.iter_mut().map(|(_, ty)| ty);
+            let types = Vec::from_iter(types.filter(|ty| is_in_list(ty, for_labels)));
+            let mut ids = list.decode(&mut fields, types.len())?.into_iter();
+            types.into_iter().try_for_each(|ty| describe_string(ty, ids.next(), &mut fields))?;
         }
         let mut key = Vec::new();
         for (tag, numbers) in [(KEY, 1), (KEY_WITH_PREFIXES, 2)] {
@@ -88,14 +92,13 @@ fn base_type(Format { code, parameters: [first, second] }: Format) -> Decoded<Ty
     })
 }
 
-fn describe_string(ty: &mut Type, fields: &mut Fields) -> Decoded<()> {
+fn describe_string(ty: &mut Type, collation: Option<u64>, fields: &mut Fields) -> Decoded<()> {
     let labels = match ty.kind {
         Kind::Enum => Some(ENUM_LABELS),
         Kind::Set => Some(SET_LABELS),
         _ => None,
     };
-    let id = field(fields, labels.map_or(COLLATIONS, |_| LABEL_COLLATIONS))?.packed()?;
-    let collation = u16::try_from(id).ok().and_then(Collation::from_id);
+    let collation = collation.and_then(|id| Collation::from_id(u16::try_from(id).ok()?));
     ty.collation = collation.ok_or(DecodeError::Invalid("collation"))?;
     let charset = ty.collation.charset();
     if let Kind::Char | Kind::VarChar = ty.kind {

@@ -3,9 +3,10 @@
 //! Rows go by column position. The hidden columns of indexes on expressions are left out, as MySQL
 //! leaves out its own.
 
+use super::collations::{Form, List, OF_LABELS, OF_STRINGS};
 use super::event::{self, Event};
 use super::json_edit::JsonEdit;
-use super::metadata::{self, Fields, Mismatch, Mismatches, has_sign};
+use super::metadata::{self, Fields, Mismatch, Mismatches, has_sign, is_in_list};
 use super::shape::Shape;
 use super::value::{self, BLOB, Format, JSON};
 use super::{Decoded, ReadExt, WriteExt, json_text, text};
@@ -106,7 +107,7 @@ pub fn row_key(table: &Table) -> Option<&Index> {
 }
 
 /// The table map of a table, with full metadata.
-pub fn table_map(table: &Table) -> Event {
+pub fn table_map(table: &Table, form: Form) -> Event {
     let columns: Vec<&Column> = table.columns.iter().filter(|it| is_logged(it)).collect();
     let formats: Vec<Format> = columns.iter().map(|column| Format::of(&column.ty)).collect();
     Event::new(event::TABLE_MAP, |out| {
@@ -122,7 +123,7 @@ pub fn table_map(table: &Table) -> Event {
             formats.iter().flat_map(|it| &it.parameters[..Format::parameter_count(it.code)]);
         out.packed_bytes(&Vec::from_iter(parameters.copied()));
         out.raw(&bitmap(columns.iter().map(|column| column.ty.nullable)));
-        write_metadata(table, &columns, out);
+        write_metadata(table, &columns, form, out);
     })
 }
 
@@ -382,8 +383,8 @@ pub fn is_logged(column: &Column) -> bool {
     !column.name.starts_with("!hidden!")
 }
 
-/// What `binlog_row_metadata=FULL` adds: fields of a tag, a length and a value.
-fn write_metadata(table: &Table, columns: &[&Column], out: &mut Writer) {
+/// What `binlog_row_metadata=FULL` adds: fields of a tag, a length and a value, in MySQL's order.
+fn write_metadata(table: &Table, columns: &[&Column], form: Form, out: &mut Writer) {
     let mut field = |tag: u8, write: &dyn Fn(&mut Writer)| {
         let mut value = Writer::new();
         write(&mut value);
@@ -393,22 +394,22 @@ fn write_metadata(table: &Table, columns: &[&Column], out: &mut Writer) {
         }
     };
     let types = || columns.iter().map(|column| &column.ty);
-    let has_labels = |kind| matches!(kind, Kind::Enum | Kind::Set);
+    let collations = |list: List, for_labels| {
+        let listed = types().filter(|ty| is_in_list(ty, for_labels));
+        list.encode(&Vec::from_iter(listed.map(|ty| ty.collation.id().into())), form)
+    };
     // These two bitmaps begin with the highest bit.
     let reversed = |bytes: Vec<u8>| Vec::from_iter(bytes.into_iter().map(u8::reverse_bits));
     field(1, &|out| {
         let numbers = types().filter(|ty| has_sign(ty));
         out.raw(&reversed(bitmap(numbers.map(|ty| ty.unsigned || ty.kind == Kind::Year))));
     });
-    for (tag, labelled) in [(3, false), (11, true)] {
-        field(tag, &|out| {
-            let strings = types().filter(|ty| ty.is_string() && !ty.is_spatial());
-            let strings = strings.filter(|ty| has_labels(ty.kind) == labelled);
-            strings.for_each(|ty| out.packed(ty.collation.id().into()));
-        });
-    }
+    let (tag, value) = collations(OF_STRINGS, false);
+    field(tag, &|out| out.raw(&value));
     field(7, &|out| types().filter_map(|ty| ty.spatial).for_each(|it| out.packed(it.class as u64)));
     field(4, &|out| columns.iter().for_each(|column| out.packed_bytes(column.name.as_bytes())));
+    let (tag, value) = collations(OF_LABELS, true);
+    field(tag, &|out| out.raw(&value));
     for (tag, kind) in [(5, Kind::Set), (6, Kind::Enum)] {
         field(tag, &|out| {
             for (ty, labels) in types()

@@ -7,6 +7,7 @@
 use super::envelope::Envelope;
 use super::publisher::{self, Progress, ROUND_BYTES};
 use super::{Changefeed, Changefeeds, Start, includes, topic_error};
+use crate::binlog::collations::Form;
 use crate::binlog::shape::Shape;
 use crate::binlog::table::{damaged, is_logged, table_map};
 use crate::source::Position;
@@ -117,8 +118,8 @@ impl<'a> Snapshot<'a> {
 
     /// Publishes the next rows of a table. `are_first` says that it has had none before.
     pub async fn add(&mut self, table: &Table, rows: &[StoredRow], are_first: bool) -> Result<()> {
-        let shape =
-            Shape::from_event(&table_map(table), self.takes_unique_keys).map_err(damaged)?;
+        let shape = Shape::from_event(&table_map(table, Form::AsMySql), self.takes_unique_keys)
+            .map_err(damaged)?;
         let envelope = self.envelope(&shape);
         let mut records = Vec::new();
         records.extend((are_first && self.has_earlier_records).then(|| envelope.truncation()));

@@ -8,7 +8,7 @@ use super::files::end_of;
 use super::{Origin, Position};
 use crate::binlog::event::{self, ARTIFICIAL, CHECKSUM_BYTES, Event, FILE_HEADER_BYTES};
 use crate::binlog::query::Query;
-use crate::binlog::{Decoded, ReadExt, text};
+use crate::binlog::{Decoded, ReadExt, collations, text};
 use crate::{GtidSet, Identity};
 use base::codec::{DecodeError, Reader};
 use bytes::Bytes;
@@ -215,6 +215,8 @@ impl Dump {
         self.position.offset = if sending.is_finished() { sending.end } else { next };
         if event.kind == event::XID {
             event = Event::xid(sending.entry.sequence);
+        } else if event.kind == event::TABLE_MAP {
+            event = collations::with_mysql_form(&event).unwrap_or(event);
         } else if self.runs_assertions {
             event = event.assertion().unwrap_or(event);
         }

@@ -6,10 +6,12 @@
 //! final lengths. Only what the commit decides is left for the dump to fill in: times, positions
 //! and the GTID. Until then, the GTID event holds the transaction's [`Origin`].
 
+use crate::binlog::collations::Form;
 use crate::binlog::event::{self, Event};
 use crate::binlog::query::Query;
 use crate::binlog::{Decoded, table};
 use crate::gtid::Uuid;
+use base::ClusterVersion;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -53,6 +55,8 @@ pub struct RowSettings {
     pub generated_under: Option<(String, SqlMode)>,
     /// Who reads the rows.
     pub audience: Audience,
+    /// The changefeeds of this version must be able to read the table map.
+    pub cluster_version: ClusterVersion,
 }
 
 /// Who reads a change of a row.
@@ -159,7 +163,8 @@ impl Recorder {
             let query = Query::control("SAVEPOINT `time_zone`");
             Query { time_zone: Some(zone), mode, ..query }.to_event().encode()
         });
-        let map = table::table_map(table);
+        let is_upgraded = settings.cluster_version >= ClusterVersion::LATEST;
+        let map = table::table_map(table, if is_upgraded { Form::AsMySql } else { Form::ByColumn });
         let map = if is_wrapped { map.wrap() } else { map };
         out.bytes(&[carrier.unwrap_or_default(), map.encode()].concat());
         out.raw(table::begin_rows(table, kind, settings.foreign_key_checks).buffer());
