@@ -15,6 +15,7 @@ mod lost_source;
 mod migration;
 mod recopy;
 mod restored;
+mod row_events;
 mod search;
 mod servers;
 mod standby;
