@@ -7,6 +7,7 @@
 
 use super::event::Event;
 use super::{Decoded, ReadExt, WriteExt};
+use base::ClusterVersion;
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use std::cmp::Reverse;
@@ -29,6 +30,13 @@ pub enum Form {
     AsMySql,
     /// The only one that the changefeeds of release 0.4 can read.
     ByColumn,
+}
+
+impl Form {
+    /// The form that all nodes of a cluster with this version read.
+    pub fn readable_in(version: ClusterVersion) -> Form {
+        if version >= ClusterVersion::V0_5 { Form::AsMySql } else { Form::ByColumn }
+    }
 }
 
 impl List {

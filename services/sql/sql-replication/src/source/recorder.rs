@@ -163,8 +163,7 @@ impl Recorder {
             let query = Query::control("SAVEPOINT `time_zone`");
             Query { time_zone: Some(zone), mode, ..query }.to_event().encode()
         });
-        let is_upgraded = settings.cluster_version >= ClusterVersion::LATEST;
-        let map = table::table_map(table, if is_upgraded { Form::AsMySql } else { Form::ByColumn });
+        let map = table::table_map(table, Form::readable_in(settings.cluster_version));
         let map = if is_wrapped { map.wrap() } else { map };
         out.bytes(&[carrier.unwrap_or_default(), map.encode()].concat());
         out.raw(table::begin_rows(table, kind, settings.foreign_key_checks).buffer());
