@@ -3,7 +3,6 @@
 mod coherence;
 mod content;
 mod directories;
-mod reservations;
 mod turns;
 
 pub use coherence::Outdated;

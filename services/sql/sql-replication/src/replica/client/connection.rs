@@ -74,6 +74,11 @@ impl Connection {
         Ok(rows)
     }
 
+    /// The same for a statement with `N` columns.
+    pub async fn rows<const N: usize>(&mut self, statement: &str) -> Result<Vec<[String; N]>> {
+        Ok(self.query(statement).await?.into_iter().filter_map(|row| row.try_into().ok()).collect())
+    }
+
     /// The first row of a result, which must have at least `N` columns.
     pub async fn first_row<const N: usize>(&mut self, statement: &str) -> Result<[String; N]> {
         let row = self.query(statement).await?.first().and_then(|row| row.first_chunk().cloned());

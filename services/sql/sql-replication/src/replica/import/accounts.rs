@@ -3,14 +3,17 @@
 //! An account is taken if it has a privilege on one of the databases or on something in it, itself or
 //! through a role, or if a program or a view there runs as it. Only those [`privileges`] are taken.
 
+use super::account::{Account, Accounts, grantee};
 use super::copy::Copier;
-use super::privileges::{self, Grants};
+use super::gaps::{Gap, refusal};
+use super::privileges;
+use super::target::Target;
 use crate::replica::client::catalog::{self, IS_USERS, literal, quote};
 use crate::replica::client::connection::{Connection, Flavor};
 use crate::replica::client::filter::Filter;
 use sql_query::schema::TableName;
 use sql_types::{Error, Result};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Each lists the kind, the database, the name, the definer and the table of what runs as its definer.
 const DEFINERS: [&str; 4] = [
@@ -26,50 +29,6 @@ const DEFINERS: [&str; 4] = [
 /// The word `invalid`, which MariaDB has for a hash if an account logs in only through the socket.
 const NO_HASH: &str = "696E76616C6964";
 
-/// An account or a role of the source.
-#[derive(Clone, Default)]
-pub struct Account {
-    /// Its name.
-    pub name: String,
-    /// Its host.
-    pub host: String,
-    /// Whether it is a role.
-    pub is_role: bool,
-    /// Whether an application can log in as it.
-    pub logs_in: bool,
-    /// What follows its name in `CREATE USER`, with the hash of its password. A definer that nobody
-    /// is to log in as may have none.
-    pub options: Option<String>,
-    /// Its privileges.
-    pub grants: Grants,
-    /// Those that it has only on some columns of a table.
-    pub column_grants: Grants,
-    /// The quoted names of its roles, each with whether it is active after a login.
-    pub roles: BTreeMap<String, bool>,
-    /// What runs as it, such as `the trigger shop.audit`.
-    pub defines: Vec<String>,
-    /// What it has there and will lack here.
-    pub losses: BTreeSet<String>,
-    /// Why it cannot be copied.
-    pub problem: Option<String>,
-    /// Whether it logs in only through the source's Unix socket.
-    pub(super) uses_socket: bool,
-}
-
-/// By the names that `information_schema` has for them.
-pub(super) type Accounts = BTreeMap<String, Account>;
-
-impl Account {
-    /// `name`@`host`.
-    pub fn quoted(&self) -> String {
-        format!("{}@{}", quote(&self.name), quote(&self.host))
-    }
-
-    fn has_grants(&self) -> bool {
-        !self.grants.is_empty() || !self.column_grants.is_empty()
-    }
-}
-
 impl Copier<'_> {
     /// The accounts of the databases that pass the filter, with the roles first.
     pub async fn accounts(&mut self) -> Result<Vec<Account>> {
@@ -79,6 +38,21 @@ impl Copier<'_> {
             ));
         }
         list(&mut self.connection, &self.source.filter).await
+    }
+
+    /// What keeps the accounts from using the followed databases here as they do on the source.
+    pub(crate) async fn gaps(&mut self, target: &mut dyn Target) -> Result<Vec<Gap>> {
+        let accounts = list(&mut self.connection, &self.source.filter).await?;
+        target.inspect_accounts(&accounts, &self.address()).await
+    }
+
+    /// Fails if there are such gaps.
+    pub(crate) async fn check_accounts(&mut self, target: &mut dyn Target) -> Result<()> {
+        let gaps = self.gaps(target).await.map_err(|error| {
+            let what = "Nothing was changed, because the source's accounts cannot be checked";
+            Error::new(error.code, format!("{what}. {}", error.message))
+        })?;
+        if gaps.is_empty() { Ok(()) } else { Err(refusal(&gaps)) }
     }
 
     /// The host and the port of the source.
@@ -141,17 +115,6 @@ pub async fn list(connection: &mut Connection, filter: &Filter) -> Result<Vec<Ac
     Ok(taken)
 }
 
-pub(super) fn grantee(name: &str, host: &str) -> String {
-    format!("'{name}'@'{host}'")
-}
-
-pub(super) async fn rows<const N: usize>(
-    connection: &mut Connection,
-    query: &str,
-) -> Result<Vec<[String; N]>> {
-    Ok(connection.query(query).await?.into_iter().filter_map(|row| row.try_into().ok()).collect())
-}
-
 async fn read_logins(connection: &mut Connection) -> Result<Accounts> {
     let rest = match connection.flavor {
         Flavor::MariaDb => {
@@ -169,7 +132,7 @@ async fn read_logins(connection: &mut Connection) -> Result<Accounts> {
          password_expired = 'Y', {rest}"
     );
     let mut all = Accounts::new();
-    for row in rows(connection, &question).await? {
+    for row in connection.rows(&question).await? {
         let [name, host, plugin, hash, tls, connections, flags @ ..]: [String; 10] = row;
         let [is_expired, is_locked, is_role, has_second] = flags.map(|flag| flag == "1");
         let uses_socket = matches!(&*plugin, "auth_socket" | "unix_socket") || hash == NO_HASH;
@@ -223,7 +186,7 @@ async fn read_definers(
 ) -> Result<()> {
     for question in DEFINERS {
         let question = format!("{question} {IS_USERS} ORDER BY 2, 3");
-        for [kind, database, name, definer, table] in rows(connection, &question).await? {
+        for [kind, database, name, definer, table] in connection.rows(&question).await? {
             let table = TableName { database: database.clone(), name: table };
             let passes = match table.name.is_empty() {
                 true => filter.has_database(&database),
@@ -257,7 +220,7 @@ async fn read_roles(connection: &mut Connection, all: &mut Accounts) -> Result<(
              DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST) = (TO_USER, TO_HOST, FROM_USER, FROM_HOST)"
         }
     };
-    for [user, user_host, name, host, is_default] in rows(connection, question).await? {
+    for [user, user_host, name, host, is_default] in connection.rows(question).await? {
         if let Some(account) = all.get_mut(&grantee(&user, &user_host)) {
             account
                 .roles

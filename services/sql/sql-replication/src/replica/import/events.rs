@@ -2,7 +2,6 @@
 //!
 //! A replica holds all events back, and cannot always tell from its own copy whether the source does too.
 
-use super::accounts::rows;
 use super::semantics::Caveat;
 use super::target::{Target, texts};
 use crate::replica::client::catalog::IS_USERS;
@@ -28,7 +27,7 @@ impl Events {
              WHERE EVENT_SCHEMA {IS_USERS}"
         );
         let mut events = Events::default();
-        for [database, name, status] in rows(connection, &question).await? {
+        for [database, name, status] in connection.rows(&question).await? {
             let set = if status == "ENABLED" { &mut events.enabled } else { &mut events.disabled };
             set.extend(filter.has_database(&database).then_some(TableName { database, name }));
         }

@@ -1,5 +1,6 @@
 //! Copies the source's data before it is followed.
 
+pub mod account;
 pub mod accounts;
 pub mod copy;
 pub mod events;

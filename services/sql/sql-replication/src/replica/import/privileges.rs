@@ -3,14 +3,12 @@
 //! Each privilege is taken for a database by its name. A pattern or a global privilege would here
 //! also cover the databases of other applications.
 
-use super::accounts::{Accounts, grantee, rows};
-use crate::replica::client::catalog::{path, quote};
+use super::account::{Accounts, Grants, Scope, grantee};
 use crate::replica::client::connection::{Connection, Flavor};
 use serde::Deserialize;
 use sql_query::schema::TableName;
 use sql_types::{Collation, Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 /// The global privileges that apply to a database, each after its column of `mysql.user`.
 const GLOBAL: [(&str, &str); 18] = [
@@ -34,36 +32,12 @@ const GLOBAL: [(&str, &str); 18] = [
     ("Trigger_priv", "TRIGGER"),
 ];
 
-/// What a privilege is granted on. It is displayed as it follows `ON`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Scope {
-    /// Everything in a database.
-    Database(String),
-    /// A table or a view.
-    Table(TableName),
-    /// A routine, after its kind.
-    Routine(String, TableName),
-}
-
-/// The names of privileges, by what they are granted on.
-pub type Grants = BTreeMap<Scope, BTreeSet<String>>;
-
 /// What MySQL's `partial_revokes` takes out of an account's global privileges.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Restriction {
     database: String,
     privileges: BTreeSet<String>,
-}
-
-impl fmt::Display for Scope {
-    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        match self {
-            Scope::Database(name) => write!(out, "{}.*", quote(&name.replace('%', "\\%"))),
-            Scope::Table(name) => write!(out, "{}", path(name)),
-            Scope::Routine(kind, name) => write!(out, "{kind} {}", path(name)),
-        }
-    }
 }
 
 /// Adds what is granted on these databases and on what they contain, and notes the global
@@ -83,7 +57,7 @@ pub(super) async fn read(
             account.grants.entry(on).or_default().insert(privilege.to_uppercase());
         }
     };
-    let on_databases: Vec<[String; 3]> = rows(connection, &of("SCHEMA", "TABLE_SCHEMA")).await?;
+    let on_databases: Vec<[String; 3]> = connection.rows(&of("SCHEMA", "TABLE_SCHEMA")).await?;
     for name in databases {
         let exact = name.replace('%', "\\%");
         let is_exact = |pattern: &String| pattern.replace("\\_", "_") == exact;
@@ -97,7 +71,7 @@ pub(super) async fn read(
             }
         }
     }
-    let on_tables = rows(connection, &of("TABLE", "TABLE_SCHEMA, TABLE_NAME")).await?;
+    let on_tables = connection.rows(&of("TABLE", "TABLE_SCHEMA, TABLE_NAME")).await?;
     for [grantee, database, name, privilege] in on_tables {
         if databases.contains(&database) {
             grant(&grantee, Scope::Table(TableName { database, name }), &privilege);
@@ -105,13 +79,13 @@ pub(super) async fn read(
     }
     let on_routines = "SELECT User, Host, Db, Routine_type, Routine_name, Proc_priv FROM \
                        mysql.procs_priv WHERE Routine_type IN ('FUNCTION', 'PROCEDURE')";
-    for [user, host, database, kind, name, privileges] in rows(connection, on_routines).await? {
+    for [user, host, database, kind, name, privileges] in connection.rows(on_routines).await? {
         if databases.contains(&database) {
             let on = Scope::Routine(kind, TableName { database, name });
             privileges.split(',').for_each(|it| grant(&grantee(&user, &host), on.clone(), it));
         }
     }
-    let on_columns = rows(connection, &of("COLUMN", "TABLE_SCHEMA, TABLE_NAME")).await?;
+    let on_columns = connection.rows(&of("COLUMN", "TABLE_SCHEMA, TABLE_NAME")).await?;
     for [grantee, database, name, privilege] in on_columns {
         if let Some(account) = all.get_mut(&grantee).filter(|_| databases.contains(&database)) {
             let on = Scope::Table(TableName { database, name });
@@ -120,7 +94,7 @@ pub(super) async fn read(
     }
     let global = "SELECT GRANTEE, GROUP_CONCAT(PRIVILEGE_TYPE SEPARATOR ', ') FROM \
                   information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE <> 'USAGE' GROUP BY 1";
-    for [grantee, privileges] in rows(connection, global).await? {
+    for [grantee, privileges] in connection.rows(global).await? {
         if let Some(account) = all.get_mut(&grantee) {
             account.losses.insert(format!(
                 "of its global privileges, it gets only what applies to the imported databases: \
@@ -144,7 +118,7 @@ pub(super) async fn read_global(
     let columns = GLOBAL.map(|it| it.0).join(", ");
     let question = format!("SELECT User, Host, {restrictions}, {columns} FROM mysql.user");
     let mut all = BTreeMap::new();
-    for row in rows::<{ 3 + GLOBAL.len() }>(connection, &question).await? {
+    for row in connection.rows::<{ 3 + GLOBAL.len() }>(&question).await? {
         let [name, host, restrictions, flags @ ..] = row;
         let account = grantee(&name, &host);
         let restrictions: Vec<Restriction> =

@@ -1,6 +1,7 @@
 //! What an import and a comparison need of the SQL engine.
 
-use super::accounts::Account;
+use super::account::Account;
+use super::gaps::Gap;
 use super::programs::ProgramParts;
 use crate::binlog::text;
 use bytes::Bytes;
@@ -86,23 +87,6 @@ pub struct ViewFindings {
     pub error: Option<String>,
     /// Why equal queries could look as different as these do.
     pub caveat: Option<String>,
-}
-
-/// What an account of the source lacks here.
-#[derive(Default)]
-pub struct Gap {
-    /// Its quoted name.
-    pub account: String,
-    /// Whether programs or views run as it.
-    pub is_definer: bool,
-    /// A clause that names it and says what it is needed for.
-    pub purpose: String,
-    /// Whether it is missing, and `COPY ACCOUNTS FROM REPLICATION SOURCE` creates it.
-    pub needs_copy: bool,
-    /// What else is wrong.
-    pub obstacles: Vec<String>,
-    /// The statements that remove those obstacles.
-    pub statements: Vec<String>,
 }
 
 /// The rows of a query with a small result. NULL is an empty text.
