@@ -8,7 +8,7 @@ use super::copy::Copier;
 use super::gaps::{Gap, refusal};
 use super::privileges;
 use super::target::Target;
-use crate::replica::client::catalog::{self, IS_USERS, literal, quote};
+use crate::replica::client::catalog::{self, IS_USERS, literal};
 use crate::replica::client::connection::{Connection, Flavor};
 use crate::replica::client::filter::Filter;
 use sql_query::schema::TableName;
