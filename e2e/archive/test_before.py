@@ -117,6 +117,22 @@ def test_before_refuses_if_the_binlog_lacks_changes_of_the_table(tmp_path):
         cluster.run(*restore[:-1], number, "--only=sql:d.early", "--overwrite")
         assert cluster.sql("SELECT id FROM d.early") == [(3,), (4,)]
 
+        # Nor does a dump that was loaded into another database, and has been used since.
+        cluster.run("archive", "run", archive, "--once")
+        cluster.sql(unlogged, "CREATE DATABASE e", "CREATE TABLE e.t (id INT KEY) SELECT 1 AS id")
+        cluster.sql("UPDATE e.t SET id = 2", "RENAME TABLE e.t TO e.u")
+        cluster.sql("INSERT INTO d.early VALUES (6)", "DELETE FROM d.early")
+        # A table of the same database is applied, and may not fit its events.
+        cluster.sql(unlogged, "INSERT INTO d.late VALUES (7)")
+        cluster.sql("DELETE FROM d.late WHERE id = 7", "TRUNCATE d.early")
+        cluster.run("archive", "run", archive, "--once")
+        only = ["--only=sql:d.early", "--overwrite"]
+        number = underpin("archive", "list", archive, "--transactions", "3 deleted").split()[0]
+        said = cluster.run(*restore[:-1], str(int(number) + 2), *only, code=1)
+        assert "cannot be applied" in said and len(re.findall(r"--time \S+Z", said)) == 2, said
+        cluster.run(*restore[:-1], number, *only)
+        assert cluster.sql("SELECT id FROM d.early") == [(3,), (4,), (6,)]
+
 
 def test_the_marks_of_unlogged_changes_are_merged_and_then_expire(tmp_path):
     archive = tmp_path / "archive"

@@ -96,3 +96,6 @@ def test_a_restore_gives_out_no_number_twice(tmp_path):
         assert (numbers["range"], numbers["row"]) == (5, 5)
         old.run("restore", backup, "--only=sql:d.t", "--overwrite", "--margin=10")
         assert take_numbers(old)["row"] == 12
+        # The table that is replaced has now gone beyond that margin.
+        old.run("restore", backup, "--only=sql:d.t", "--overwrite", "--margin=10")
+        assert take_numbers(old)["row"] == 13

@@ -57,7 +57,7 @@ pub use inspect::{list, verify};
 pub use restore::restore;
 pub use run::run;
 pub use status::forget;
-pub use transactions::{FindUnlogged, Scan, TakeRow, TakeTransaction, TransactionLog};
+pub use transactions::{FindUnlogged, MakeReplay, Scan, TakeRow, TakeTransaction, TransactionLog};
 
 use crate::backup::counters::Margin;
 use crate::backup::{ConnectArgs, Only};

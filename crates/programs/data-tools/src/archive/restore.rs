@@ -123,7 +123,7 @@ fn restore_one(
     announce("using", &state)?;
     attempt.choose(&state.point.cluster, state.point.ended_ms)?;
     let amend = |node: &TemporaryNode, options: Options| {
-        replay.as_ref().map_or(Ok(()), |replay| replay.run(node, options))
+        replay.as_ref().map_or(Ok(()), |replay| replay.run(&state, args.only.name(), node, options))
     };
     let (mut source, cluster) = (PointSource::new(archive, &state, hooks), (&args.connect, hooks));
     let node = (start_node, args.margin.after_loss());

@@ -33,6 +33,9 @@ pub type TakeTransaction<'a> = &'a mut dyn FnMut(u64, u64, String) -> Done;
 /// Names what has changed without the log between the first point and the end of some transactions of
 /// the second, if that may concern the thing with this name.
 pub type FindUnlogged = fn((Scan<'_>, Scan<'_>), Range<u64>, &str) -> Result<Vec<String>, Failed>;
+/// Passes on the rows that make a node with the first point apply some transactions of the second, at
+/// least to the thing with this name.
+pub type MakeReplay = fn((Scan<'_>, Scan<'_>), Range<u64>, &str, TakeRow<'_>) -> Done;
 
 /// A service's log of transactions, which are numbered from 1 in the order of their commits.
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +56,7 @@ pub struct TransactionLog {
     /// The bucket of the rows that make a node apply transactions.
     pub replay_bucket: &'static Bucket,
     /// Passes on those rows.
-    pub replay: fn(Scan<'_>, Range<u64>, TakeRow<'_>) -> Done,
+    pub replay: MakeReplay,
     /// Waits until the node has applied them, up to the one with this number.
     pub await_replay: fn(&TemporaryNode, u64) -> Done,
 }
@@ -141,34 +144,40 @@ impl<'a> Replay<'a> {
         if changed.is_empty() {
             return Ok(());
         }
-        let (mut before, mut after, number) = (base.point.clone(), None, numbers.end);
-        while after.is_none() && before.number + 1 < later.point.number {
-            let next = archive.state(before.number + 1)?;
-            match with_rows(archive, &next, log.bucket, log.last)? < number {
-                true => before = next.point,
-                false => after = Some(next.point.ended_ms),
-            }
-        }
-        let [since, before, after] =
-            [base.point.ended_ms, before.ended_ms, after.unwrap_or(later.point.ended_ms)]
-                .map(show_time);
         let what = format!(
-            "the binlog cannot lead from the point of {since} to transaction {number}, because it \
-             lacks the changes of a session with sql_log_bin = 0"
+            "the binlog cannot lead from the point of {} to transaction {}, because it lacks the \
+             changes of a session with sql_log_bin = 0",
+            show_time(base.point.ended_ms),
+            numbers.end
         );
         let add = |failed: Failed, name: &String| failed.line("changed", name);
-        Err(changed
-            .iter()
-            .take(NAMED_MAX)
-            .fold(Failed::new(Exit::No, what), add)
+        let failed = changed.iter().take(NAMED_MAX).fold(Failed::new(Exit::No, what), add);
+        Err(self.with_times(base, failed)?)
+    }
+
+    /// Adds to a failure the points on both sides of the transaction, which need no log.
+    fn with_times(&self, base: &State, failed: Failed) -> Result<Failed, Failed> {
+        let Replay { archive, log, later, numbers } = self;
+        let (mut before, mut after) = (base.point.ended_ms, later.point.ended_ms);
+        for number in base.point.number + 1..later.point.number {
+            let next = archive.state(number)?;
+            if with_rows(archive, &next, log.bucket, log.last)? >= numbers.end {
+                after = next.point.ended_ms;
+                break;
+            }
+            before = next.point.ended_ms;
+        }
+        let [before, after] = [before, after].map(show_time);
+        Ok(failed
             .help(format!(
                 "in place of --before, restore the last point before it with --time {before}"
             ))
             .help(format!("or the first point after it with --time {after}")))
     }
 
-    /// Makes a node that has the first point apply the transactions. The options lead to it.
-    pub fn run(&self, node: &TemporaryNode, options: Options) -> Done {
+    /// Makes a node that has the first point apply the transactions to the thing with this name. The
+    /// options lead to the node.
+    pub fn run(&self, base: &State, name: &str, node: &TemporaryNode, options: Options) -> Done {
         let Replay { archive, log, later, numbers } = self;
         if numbers.is_empty() {
             return Ok(());
@@ -185,11 +194,12 @@ impl<'a> Replay<'a> {
         let mut take = |key: Bytes, value: Bytes| {
             store(block.push(Key { key, kind: STRING, ends_at_ms: None, value }))
         };
-        with_rows(archive, later, log.bucket, |rows| {
-            (log.replay)(rows, numbers.clone(), &mut take)
+        with_rows(archive, base, log.bucket, |rows| {
+            let make = |later: Scan| (log.replay)((rows, later), numbers.clone(), name, &mut take);
+            with_rows(archive, later, log.bucket, make)
         })?;
         store(block.take())?;
-        (log.await_replay)(node, numbers.end - 1)
+        (log.await_replay)(node, numbers.end - 1).or_else(|it| Err(self.with_times(base, it)?))
     }
 }
 

@@ -80,7 +80,24 @@ impl Extraction {
             deferred.constraints.extend(interim.into_iter().map(|(it, name)| (table, it, name)));
         }
         self.drop_views(tables)?;
+        for table in tables.iter().filter(|table| old.contains(&table.name.as_str())) {
+            self.keep_counter(table)?;
+        }
         self.swap(tables, (&old, &children), &deferred.triggers).map(|()| deferred)
+    }
+
+    /// Keeps a staged table from giving out the ids that the table which it replaces has given out.
+    fn keep_counter(&mut self, table: &Table) -> Result<(), Failed> {
+        let [database, old, staged] =
+            [&self.to.database, &table.name, &table.staged].map(|name| quote_string(name));
+        let next = self.live.value(&format!(
+            "SELECT IF(COUNT(AUTO_INCREMENT) = 2, MAX(AUTO_INCREMENT), 0) FROM \
+             information_schema.TABLES WHERE TABLE_SCHEMA = {database} AND TABLE_NAME IN ({old}, {staged})"
+        ))?;
+        match next.parse::<u64>() {
+            Ok(next @ 2..) => self.alter(&table.staged, &format!("AUTO_INCREMENT = {next}")),
+            _ => Ok(()),
+        }
     }
 
     /// Drops the views that have the tables' names, if they are to be overwritten.

@@ -83,12 +83,10 @@ pub fn unlogged(
     numbers: Range<u64>,
     name: &str,
 ) -> Result<Vec<String>, Failed> {
-    let (wanted, since) = (Name::parse(name)?, Snapshot::of_saved(rows)?.0);
-    let mut changed = BTreeSet::new();
-    since.each_later_gap(later, numbers.end, &mut |gap| _ = changed.insert(Unlogged::of(&gap)))?;
-    let is_wanted = |Unlogged { database, object }: &Unlogged| {
-        *database == wanted.database
-            && (object.is_none() || wanted.table.is_none() || *object == wanted.table)
+    let (wanted, mut changed) = (Name::parse(name)?, gaps((rows, later), numbers.end)?);
+    changed.retain(|it| it.database == wanted.database);
+    let is_wanted = |Unlogged { object, .. }: &Unlogged| {
+        object.is_none() || wanted.table.is_none() || *object == wanted.table
     };
     let (mut found, mut others): (Vec<_>, Vec<_>) = changed.into_iter().partition(is_wanted);
     // A statement such as RENAME TABLE can bring the rows of another table into the wanted one.
@@ -108,6 +106,13 @@ pub fn unlogged(
     Ok(found.into_iter().map(show).collect())
 }
 
+/// What has changed without the binlog between a point and the transaction with this number.
+fn gaps((rows, later): (Scan<'_>, Scan<'_>), before: u64) -> Result<BTreeSet<Unlogged>, Failed> {
+    let (since, mut changed) = (Snapshot::of_saved(rows)?.0, BTreeSet::new());
+    since.each_later_gap(later, before, &mut |gap| _ = changed.insert(Unlogged::of(&gap)))?;
+    Ok(changed)
+}
+
 /// Whether a statement has this name as a whole word.
 fn names(statement: &str, name: &str) -> bool {
     let is_in_word = |it: char| it.is_alphanumeric() || it == '_' || it == '$';
@@ -117,9 +122,21 @@ fn names(statement: &str, name: &str) -> bool {
     })
 }
 
-/// Passes on the rows that make a node apply these transactions.
-pub fn replay(rows: Scan<'_>, numbers: Range<u64>, take: TakeRow<'_>) -> Done {
+/// Passes on the rows that make a node with the first point apply these transactions of the second.
+///
+/// The node skips the other databases that have changed without the binlog, since their events may
+/// not fit their rows. As with any filter, it stops if a foreign key or a statement links one of them
+/// with a database that it applies.
+pub fn replay(
+    (first, rows): (Scan<'_>, Scan<'_>),
+    numbers: Range<u64>,
+    name: &str,
+    take: TakeRow<'_>,
+) -> Done {
     check_outside_alter(rows, numbers.clone())?;
+    let changed = gaps((first, rows), numbers.end)?;
+    let mut skipped = BTreeSet::from_iter(changed.into_iter().map(|it| it.database));
+    skipped.remove(&Name::parse(name)?.database);
     let (mut replay, mut next) = (Replay::default(), numbers.start);
     FeedEntry::each_saved(rows, numbers.clone(), &mut |entry| {
         if entry.sequence != next {
@@ -131,7 +148,7 @@ pub fn replay(rows: Scan<'_>, numbers: Range<u64>, take: TakeRow<'_>) -> Done {
     if next != numbers.end {
         return Err(expired(next));
     }
-    replay.finish(take)
+    replay.finish(skipped, take)
 }
 
 /// A new column with a default such as `(UUID())` is logged as an ALTER TABLE, updates of the rows,
@@ -183,10 +200,7 @@ pub fn await_replay(node: &TemporaryNode, last: u64) -> Done {
             return Ok(());
         } else if field("Replica_SQL_Running") != "Yes" {
             return Err(Failed::new(Exit::No, "the saved binlog cannot be applied")
-                .line("cause", field("Last_SQL_Error"))
-                .help(
-                    "restore the point before the transaction, with --time instead of --before",
-                ));
+                .line("cause", field("Last_SQL_Error")));
         } else if reported.elapsed() > super::REPORT_AFTER {
             say(&format!("at transaction {applied} of {last}"));
             reported = Instant::now();

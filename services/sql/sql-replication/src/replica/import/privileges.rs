@@ -92,14 +92,13 @@ pub(super) async fn read(
             account.column_grants.entry(on).or_default().insert(privilege);
         }
     }
-    let global = "SELECT GRANTEE, GROUP_CONCAT(PRIVILEGE_TYPE SEPARATOR ', ') FROM \
-                  information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE <> 'USAGE' GROUP BY 1";
-    for [grantee, privileges] in connection.rows(global).await? {
+    let global = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIVILEGES \
+                  WHERE PRIVILEGE_TYPE <> 'USAGE'";
+    for [grantee] in connection.rows(global).await? {
         if let Some(account) = all.get_mut(&grantee) {
-            account.losses.insert(format!(
-                "of its global privileges, it gets only what applies to the imported databases: \
-                 {privileges:.200}"
-            ));
+            let loss = "its global privileges hold only in the imported databases here, and it \
+                        gets none on the server";
+            account.losses.insert(loss.into());
         }
     }
     Ok(())

@@ -15,7 +15,7 @@ use crate::replica::store::state::{CONFIG, Config, Role};
 use bytes::Bytes;
 use kit::cli::report::{Exit, Failed};
 use sql_store::FeedEntry;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// No replica has come this far, so the saved position of an applier does not count.
 pub(crate) const EPOCH: u64 = 1 << 62;
@@ -77,12 +77,13 @@ impl Replay {
         if self.bytes < SEGMENT_BYTES { Ok(()) } else { self.end_segment(take) }
     }
 
-    /// Passes on the remaining rows. The last one starts the applier.
-    pub fn finish(mut self, take: TakeRow<'_>) -> Done {
+    /// Passes on the remaining rows. The last one starts the applier, which skips these databases.
+    pub fn finish(mut self, skipped: BTreeSet<String>, take: TakeRow<'_>) -> Done {
         self.end_segment(take)?;
         let applier = Role { run: Some(1), fault: None };
         let mut config = Config { epoch: EPOCH, applier, ..Config::default() };
         config.source.authors.insert(UNKNOWN_AUTHOR.into());
+        config.source.filter.ignored_databases = skipped;
         take(CONFIG.into(), crate::encode(&config))
     }
 
