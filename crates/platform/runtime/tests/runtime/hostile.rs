@@ -55,7 +55,7 @@ fn pretend(trio: &Trio) -> TcpStream {
     let mut stream = TcpStream::connect(peer_address(trio, 1)).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(8))).unwrap();
     let hello = Hello {
-        protocol: (4, 4),
+        protocol: (5, 5),
         cluster: ClusterId(7),
         node: NodeId(3),
         incarnation: Incarnation(103),
