@@ -136,7 +136,11 @@ def test_an_import_copies_the_programs_and_follows_them_without_running_them():
             " SOURCE_USER = 'root'",
         )
         rows(db, "CHANGE REPLICATION FILTER REPLICATE_DO_DB = (rentals)")
-        assert {row[0] for row in rows(db, "CHECK REPLICATION SOURCE")} >= {"DEFINER", "EVENT"}
+        with connect(port=MYSQL) as source:
+            rows(source, "CREATE USER author ACCOUNT LOCK")
+            rows(source, "CREATE DEFINER = author PROCEDURE rentals.extra() DO 1")
+            assert {row[0] for row in rows(db, "CHECK REPLICATION SOURCE")} >= {"DEFINER", "EVENT"}
+            rows(source, "DROP PROCEDURE rentals.extra")
         assert not any(error for _, _, error in rows(db, "COPY FROM REPLICATION SOURCE"))
         assert state(UNDERPIN) == state(MYSQL)
         rows(db, "START REPLICA")

@@ -50,6 +50,8 @@ fn deep_a_position_belongs_to_its_rows_and_forwarded_writes_survive_a_switchover
 fn starts_only_at_its_own_position(maria: &MySql, source: &mut Client, replica: &mut Client) {
     let copied = copy_during(maria, replica, "ALL", "ALTER TABLE z ENGINE = MyISAM");
     assert!(matches!(&copied, Err(mysql::Error::MySqlError(it)) if it.code == 1412), "{copied:?}");
+    // A switchover would ask for these accounts.
+    source.run("DROP USER mover@'127.0.0.1', mover@localhost");
     assert_eq!(replica.error("RESET REPLICA"), 1872);
     let change = format!("CHANGE REPLICATION SOURCE TO {}", source_options(maria.address));
     replica.run(&format!("RESET REPLICA ALL;\n{change}, {BY_GTID}"));

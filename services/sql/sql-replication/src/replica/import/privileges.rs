@@ -92,13 +92,18 @@ pub(super) async fn read(
             account.column_grants.entry(on).or_default().insert(privilege);
         }
     }
-    let global = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIVILEGES \
-                  WHERE PRIVILEGE_TYPE <> 'USAGE'";
-    for [grantee] in connection.rows(global).await? {
-        if let Some(account) = all.get_mut(&grantee) {
-            let loss = "its global privileges hold only in the imported databases here, and it \
-                        gets none on the server";
-            account.losses.insert(loss.into());
+    let applied = GLOBAL.map(|(_, name)| format!("'{name}'")).join(", ");
+    let global = format!(
+        "SELECT GRANTEE, GROUP_CONCAT(IF(PRIVILEGE_TYPE IN ({applied}), NULL, PRIVILEGE_TYPE) \
+         SEPARATOR ', ') FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE <> 'USAGE' \
+         GROUP BY 1"
+    );
+    for [grantee, on_server] in connection.rows(&global).await? {
+        let Some(account) = all.get_mut(&grantee) else { continue };
+        account.losses.insert("its global privileges hold only in the imported databases".into());
+        if !on_server.is_empty() {
+            let more = if on_server.len() > 200 { "…" } else { "" };
+            account.losses.insert(format!("on the server, it does not get {on_server:.200}{more}"));
         }
     }
     Ok(())
