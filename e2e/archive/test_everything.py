@@ -1,50 +1,78 @@
 """A restore and a promotion keep all that a user has created, and give out no number twice."""
 
+import os
 import secrets
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import everything
-from servers import Cluster
+import servers
+from servers import Cluster, until
 from shop import producer_id
 from test_standby import follower
 
 SEALING = '[secrets]\nkey_file = "underpin.key"\n'
+KEY = secrets.token_hex(32)
 
 
-def differences(found, expected):
-    names = found.keys() | expected.keys()
-    pairs = {name: (found.get(name), expected.get(name)) for name in names}
-    return "\n".join(f"{it}:\n  got {a}\n  not {b}" for it, (a, b) in pairs.items() if a != b)
+def new_cluster(parent):
+    return Cluster(parent, 1, SEALING, lambda home: (home / "underpin.key").write_text(KEY))
+
+
+def save_everything(parent):
+    """Makes a backup and an archive in this folder, and describes what they must have."""
+    with new_cluster(parent) as primary:
+        everything.create(primary)
+        expected = everything.describe(primary)
+        primary.run("backup", parent / "backup", everything.TREE_LOGIN)
+        once = ["--once", "--every=100ms", everything.TREE_LOGIN]
+        primary.run("archive", "run", parent / "archive", *once)
+    return expected
+
+
+def check(cluster, command, expected):
+    cluster.run(*command, "--margin=0")
+    found = everything.describe(cluster)
+    pairs = {name: (found.get(name), expected.get(name)) for name in found.keys() | expected.keys()}
+    different = [f"{it}:\n  got {a}\n  not {b}" for it, (a, b) in pairs.items() if a != b]
+    assert not different, "\n".join([f"after {command}:", *different])
+
+
+def restores(parent):
+    archive = parent / "archive"
+    return [["restore", parent / "backup"], ["archive", "restore", archive, "--time=latest"]]
+
+
+def promotion(parent):
+    return ["standby", "promote", parent / "archive", "--primary-is-lost"]
 
 
 def test_all_that_a_user_can_create_survives(tmp_path):
-    backup, archive, key = tmp_path / "backup", tmp_path / "archive", secrets.token_hex(32)
+    expected = save_everything(tmp_path)
 
-    def new_cluster():
-        return Cluster(tmp_path, 1, SEALING, lambda home: (home / "underpin.key").write_text(key))
-
-    with new_cluster() as primary:
-        everything.create(primary)
-        expected = everything.describe(primary)
-        primary.run("backup", backup, everything.TREE_LOGIN)
-        primary.run("archive", "run", archive, "--once", "--every=100ms", everything.TREE_LOGIN)
-
-    def check(*command):
-        with new_cluster() as cluster, ExitStack() as stack:
+    def run(command):
+        with new_cluster(tmp_path) as cluster, ExitStack() as stack:
             if command[0] == "standby":
-                stack.enter_context(follower(cluster, archive)).wait_for("is applied")
-            cluster.run(*command, "--margin=0")
-            different = differences(everything.describe(cluster), expected)
-            assert not different, f"after {command}:\n{different}"
+                stack.enter_context(follower(cluster, tmp_path / "archive")).wait_for("is applied")
+            check(cluster, command, expected)
 
     with ThreadPoolExecutor() as threads:
-        for checked in [
-            threads.submit(check, "restore", backup),
-            threads.submit(check, "archive", "restore", archive, "--time=latest"),
-            threads.submit(check, "standby", "promote", archive, "--primary-is-lost"),
-        ]:
-            checked.result()
+        list(threads.map(run, [promotion(tmp_path), *restores(tmp_path)]))
+
+
+def test_what_the_previous_release_has_saved_and_followed_comes_back(tmp_path, monkeypatch):
+    monkeypatch.setattr(servers, "BINARY", os.environ["UNDERPIN_OLD_BIN"])
+    expected = save_everything(tmp_path)
+    with new_cluster(tmp_path) as standby:
+        with follower(standby, tmp_path / "archive") as following:
+            following.wait_for("is applied")
+        monkeypatch.undo()
+        standby.restart()
+        until("the standby", lambda: standby.run("status", code=None).count("standby") > 0)
+        check(standby, promotion(tmp_path), expected)
+    for command in restores(tmp_path):
+        with new_cluster(tmp_path) as cluster:
+            check(cluster, command, expected)
 
 
 def take_numbers(cluster):

@@ -22,9 +22,11 @@ pub fn run() -> ExitCode {
     if let Some(old) = old
         && steps.run("build", cargo(&["build", "--quiet"]).args(END_TO_END))
     {
-        let mut test = end_to_end("upgrade::");
-        test.env("UNDERPIN_BIN", target().join("debug/underpin")).env("UNDERPIN_OLD_BIN", old);
-        steps.run_tests("upgrade", &mut test);
+        for module in ["upgrade::", "replication::upgrade::"] {
+            let mut test = end_to_end(module);
+            test.env("UNDERPIN_BIN", target().join("debug/underpin"));
+            steps.run_tests(module, test.env("UNDERPIN_OLD_BIN", &old));
+        }
     }
     steps.finish()
 }

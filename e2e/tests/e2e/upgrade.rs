@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{env, thread};
 use underpin_e2e::cluster::{self, Cluster, Servers, Setup};
+use underpin_e2e::files::succeed;
 use underpin_e2e::resp::Conn;
 use underpin_e2e::writers::{self, Writers};
 use underpin_e2e::{http, place, wait};
@@ -126,6 +127,12 @@ fn older_data_rises_to_the_previous_version_while_a_node_is_down() {
     (0..2).for_each(|node| Cluster::start(&mut cluster, node));
     await_version(&cluster, 0, "0.4");
     await_directory_format(&cluster, 3);
+}
+
+#[test]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+fn the_previous_releases_backup_archive_and_standby_come_back_whole() {
+    succeed(&mut crate::archives::pytest(&["test_everything.py", "-k", "previous_release"]));
 }
 
 #[test]
