@@ -108,6 +108,29 @@ fn catch_up(mut brokers: Brokers, known: u64, missed: u64) -> Brokers {
 }
 
 #[test]
+fn large_batches_stay_out_of_the_log_and_survive_a_kill() {
+    let mut brokers = Brokers::start(1);
+    topic(&brokers, &["create", "t", "--partitions", "2"]);
+    let logged = || {
+        let metrics = Metrics::of(brokers.servers.http(0)).unwrap();
+        metrics.value("underpin_log_written_bytes_total") as u64
+    };
+    let before = logged();
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-P", "-b", &brokers.addresses, "-t", "t"]).stdin(Stdio::piped());
+    let mut kcat = kcat.spawn().unwrap();
+    let lines = format!("{}\n", "x".repeat(100_000)).repeat(80);
+    kcat.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
+    assert!(kcat.wait().unwrap().success());
+    let logged = logged() - before;
+    assert!(logged < 1_000_000, "{logged} bytes in the log for 8 MB of records");
+
+    brokers.servers.kill(0);
+    brokers.servers = brokers.servers.started();
+    assert_eq!(consumed_megabytes(&brokers), 8);
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_a_replica_gets_only_what_it_missed_and_damaged_files_are_repaired() {
     let mut brokers = Brokers::formatted(3);

@@ -86,6 +86,7 @@ const FOLDERS: &[Layered] = &[
             "context",
             "kv",
             "multipart",
+            "bodies",
             "write",
             "apply",
             "cold_reads",

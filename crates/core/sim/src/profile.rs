@@ -6,6 +6,7 @@
 //! that needs five faults at rest to show hides from an average world and not from these.
 
 use base::Random;
+use base::checksum::hash64;
 use base::time::{MILLISECOND, SECOND};
 use node::Options;
 use storage::wal::WalOptions;
@@ -355,6 +356,8 @@ fn draw_options(random: &mut Random) -> Options {
     // Some commands are more than an entry takes, so it comes in parts.
     options.entry_whole_bytes_max = 100 << ((options.engine.cache_seed >> 40) % 12);
     options.entry_part_bytes = 30 << ((options.engine.cache_seed >> 48) % 8);
+    // In most worlds some batches of topics are written only to their files, and in some all are.
+    options.placed_bytes_min = 1 << (hash64(&options.engine.cache_seed.to_le_bytes(), 0) % 10);
     // In half of the worlds the index has two levels, with tiny Meta shards and caches.
     if (options.engine.cache_seed >> 56) % 2 == 0 {
         options.root_ranges_max = (options.engine.cache_seed >> 57) as usize % 4;

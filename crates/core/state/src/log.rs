@@ -2,7 +2,7 @@
 
 use crate::changes::{Change, Changes, RowKey, Space};
 use base::Stamp;
-use topic_log::{Answer, Effects, FileChange, Partition, Write};
+use topic_log::{Answer, Effects, FileChange, Partition, Place, Write};
 
 /// The space of a log's rows.
 pub const SPACE: Space = Space(1);
@@ -11,10 +11,11 @@ pub(crate) fn apply(
     partition: &mut Partition,
     stamp: Stamp,
     write: &Write,
+    place: Option<Place>,
     changes: &mut Changes,
 ) -> (Answer, Vec<FileChange>) {
     let mut effects = Effects::default();
-    let answer = partition.apply(stamp.millis(), write, &mut effects);
+    let answer = partition.apply(stamp.millis(), write, place, &mut effects);
     changes.extend(effects.rows.into_iter().map(|(key, row)| {
         let key = RowKey { space: SPACE, key };
         match row {

@@ -4,25 +4,25 @@
 //! [`Job`]s in order, on a helper thread. Writes are not synced one by one, because the write-ahead
 //! log has their batches. The node asks for a [`Job::Sync`] before it flushes the rows that refer to
 //! them, and only that flush lets the log drop the entries. After a crash, replay writes the same
-//! bytes to the same places again.
+//! bytes to the same places again. Only the bodies of large batches are synced at once, since the
+//! log has [no copy of them](crate::wal::Record::Placed).
 //!
-//! On a full disk, writes wait in memory and reads still see them. No sync completes meanwhile.
+//! A file is also synced whenever it has grown by the disk's [piece](Disk::piece_bytes). Later writes
+//! wait in memory for that, or for space on a full disk, and reads still see them.
 
 use crate::disk::{Disk, FileId, is_full};
 use base::{Bytes, ReplicaId, ShardId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+use std::ops::Range;
 use topic_log::frame;
 
-pub use topic_log::{Batch, Extent};
+pub use topic_log::{Batch, Extent, PLACED_SEGMENTS, Place};
 
 /// The directory of the segment files, below the data directory.
 pub const SEGMENTS_DIRECTORY: &str = "segments";
 /// How many files stay open.
 const OPEN_FILES_MAX: usize = 128;
-/// A file is also synced whenever it has grown by this much. Otherwise the sync before a flush
-/// would occupy the disk for a long time, and delay the write-ahead log.
-const WRITEBACK_BYTES: u64 = 512 << 10;
 
 /// The replica that a file belongs to.
 pub type Owner = (ShardId, ReplicaId);
@@ -33,10 +33,12 @@ type Name = (Owner, u64);
 pub enum Job {
     /// Writes the batches that fill an extent, and creates the file if it is missing.
     Write(Owner, Extent, Vec<Batch>),
-    /// Deletes a segment.
-    Remove(Owner, u64),
-    /// Deletes a replica's segments up to a number, except these.
-    Retain(Owner, u64, BTreeSet<u64>),
+    /// Writes the body of a large batch. It is answered with [`Done::Stored`].
+    WriteBody(Owner, Place, Bytes),
+    /// Completes the frame of a batch whose body lies in the extent already.
+    WriteHeader(Owner, Extent, Batch),
+    /// Deletes some of a replica's segments.
+    Remove(Removal),
     /// Deletes the segments of all replicas but these.
     RetainOwners(BTreeSet<Owner>),
     /// Reads extents. It is answered with [`Done::Read`] and the same number.
@@ -46,6 +48,33 @@ pub enum Job {
     Sync(u64),
 }
 
+/// Segments to delete.
+#[derive(Clone, Debug)]
+pub struct Removal {
+    /// The replica.
+    pub owner: Owner,
+    /// Their numbers.
+    pub segments: Range<u64>,
+    /// These stay.
+    pub kept: BTreeSet<u64>,
+}
+
+impl Removal {
+    /// All segments in a range.
+    pub fn of(owner: Owner, segments: Range<u64>) -> Removal {
+        Removal { owner, segments, kept: BTreeSet::new() }
+    }
+
+    /// All segments of a replica.
+    pub fn all(owner: Owner) -> Removal {
+        Removal::of(owner, 0..u64::MAX)
+    }
+
+    fn hits(&self, (owner, segment): Name) -> bool {
+        owner == self.owner && self.segments.contains(&segment) && !self.kept.contains(&segment)
+    }
+}
+
 /// The answer to a [`Job`].
 #[derive(Debug)]
 pub enum Done {
@@ -53,6 +82,8 @@ pub enum Done {
     Read(u64, Result<Vec<Batch>, Damage>),
     /// The writes before this sync are durable.
     Synced(u64),
+    /// This body is durable.
+    Stored(Owner, Place),
 }
 
 /// An extent that is missing or does not match its checksums.
@@ -71,15 +102,34 @@ pub struct Segments {
     files: BTreeSet<Name>,
     open: BTreeMap<Name, FileId>,
     open_max: usize,
-    /// What has changed since the last sync began.
-    dirty: BTreeSet<Name>,
+    /// The bytes that each file has got since it was synced.
+    dirty: BTreeMap<Name, u64>,
+    /// A file is synced before it has more than so many.
+    piece_bytes: u64,
     has_new_files: bool,
-    /// Writes that found the disk full, with their positions.
-    unwritten: VecDeque<(Name, u64, Bytes)>,
-    /// The newest sync that has not begun.
+    waiting: VecDeque<Waiting>,
+    /// The first of those has found the disk full.
+    is_full: bool,
+    /// The bodies that are written, and not synced yet.
+    bodies: VecDeque<(Owner, Place)>,
+    /// The newest sync that waits for no write, and has not begun.
     requested: Option<u64>,
     /// The sync that has begun, with the files that are left.
     syncing: Option<(u64, BTreeSet<Name>)>,
+}
+
+/// What is done in order.
+enum Waiting {
+    Write(Unwritten),
+    Sync(u64),
+}
+
+struct Unwritten {
+    name: Name,
+    position: u64,
+    bytes: Bytes,
+    /// They are the body of this place, or the rest of it.
+    body: Option<Place>,
 }
 
 impl Segments {
@@ -114,14 +164,17 @@ impl Segments {
 
     fn with(disk: Box<dyn Disk>, files: BTreeSet<Name>, open_max: usize) -> Segments {
         Segments {
+            piece_bytes: disk.piece_bytes(),
             disk,
             // The process that created them may have died before it synced their names.
             has_new_files: !files.is_empty(),
             files,
             open: BTreeMap::new(),
             open_max,
-            dirty: BTreeSet::new(),
-            unwritten: VecDeque::new(),
+            dirty: BTreeMap::new(),
+            waiting: VecDeque::new(),
+            is_full: false,
+            bodies: VecDeque::new(),
             requested: None,
             syncing: None,
         }
@@ -129,75 +182,116 @@ impl Segments {
 
     /// Whether writes wait for room. [`Segments::work`] tries them again.
     pub fn is_full(&self) -> bool {
-        !self.unwritten.is_empty()
+        self.is_full
     }
 
-    /// Whether [`Segments::work`] has a sync to continue.
-    pub fn is_syncing(&self) -> bool {
-        self.syncing.is_some() || self.requested.is_some() && !self.is_full()
+    /// Whether [`Segments::work`] has something to do at once.
+    pub fn is_busy(&self) -> bool {
+        let has_syncs =
+            self.requested.is_some() || self.syncing.is_some() || !self.bodies.is_empty();
+        has_syncs || !(self.waiting.is_empty() || self.is_full)
     }
 
-    /// Runs a job. A sync is only recorded here, and [`Segments::work`] performs it.
+    /// Runs a job as far as that needs no sync. [`Segments::work`] does the rest.
     pub fn run(&mut self, job: Job) -> io::Result<Option<Done>> {
+        let write = |owner, extent: Extent, bytes| {
+            let (name, position) = ((owner, extent.segment), extent.position);
+            Waiting::Write(Unwritten { name, position, bytes, body: None })
+        };
         match job {
             Job::Write(owner, extent, batches) => {
-                let bytes = frame::encode(owner.0, extent, &batches);
-                self.unwritten.push_back(((owner, extent.segment), extent.position, bytes));
-                if self.unwritten.len() == 1 {
-                    self.write_waiting()?;
-                }
+                self.queue(write(owner, extent, frame::encode(owner.0, extent, &batches)))?;
             }
-            Job::Remove(owner, segment) => self.remove(owner, |it| it == segment)?,
-            Job::Retain(owner, last, kept) => {
-                self.remove(owner, |it| it <= last && !kept.contains(&it))?
+            Job::WriteHeader(owner, extent, batch) => {
+                self.queue(write(owner, extent, frame::header(owner.0, extent, &batch)))?;
             }
+            Job::WriteBody(owner, place, bytes) => {
+                let (name, position) = ((owner, place.segment), place.body_position());
+                self.queue(Waiting::Write(Unwritten { name, position, bytes, body: Some(place) }))?;
+            }
+            Job::Remove(removal) => self.remove(&removal)?,
             Job::RetainOwners(owners) => {
                 let known: BTreeSet<Owner> = self.files.iter().map(|(owner, _)| *owner).collect();
-                known.difference(&owners).try_for_each(|owner| self.remove(*owner, |_| true))?;
+                known.difference(&owners).try_for_each(|it| self.remove(&Removal::all(*it)))?;
             }
             Job::Read(number, owner, extents) => {
                 return Ok(Some(Done::Read(number, self.read_all(owner, &extents))));
             }
-            Job::Sync(number) => self.requested = Some(number),
+            Job::Sync(number) => self.queue(Waiting::Sync(number))?,
         }
         Ok(None)
     }
 
-    /// Retries the waiting writes, and syncs one file. Syncing one file at a time lets reads run in
+    /// Goes on with the waiting writes, and syncs a file or two. So few at a time let reads run in
     /// between.
-    pub fn work(&mut self) -> io::Result<Option<Done>> {
-        self.write_waiting()?;
-        if self.syncing.is_none() && !self.is_full() {
-            self.syncing = self.requested.take().map(|it| (it, std::mem::take(&mut self.dirty)));
+    pub fn work(&mut self) -> io::Result<Vec<Done>> {
+        let filled = self.write_waiting()?;
+        let mut done = Vec::new();
+        let of_body = self.bodies.front().map(|(owner, place)| (*owner, place.segment));
+        if let Some(name) = of_body.or(filled) {
+            self.sync(name, &mut done)?;
         }
-        let Some((number, left)) = &mut self.syncing else { return Ok(None) };
+        if self.syncing.is_none() {
+            self.syncing =
+                self.requested.take().map(|it| (it, self.dirty.keys().copied().collect()));
+        }
+        let Some((number, left)) = &mut self.syncing else { return Ok(done) };
         let (number, next) = (*number, left.pop_first());
         match next {
-            Some(name) if self.files.contains(&name) => {
-                let file = self.file(name)?;
-                self.disk.sync_data(file).map_err(|error| self.located(name, &error))?;
-            }
-            Some(_) => {}
+            Some(name) => self.sync(name, &mut done)?,
             None => {
-                if std::mem::take(&mut self.has_new_files) {
-                    self.disk.sync_dir(SEGMENTS_DIRECTORY)?;
-                }
+                self.sync_names()?;
                 self.syncing = None;
-                return Ok(Some(Done::Synced(number)));
+                done.push(Done::Synced(number));
             }
         }
-        Ok(None)
+        Ok(done)
     }
 
-    fn write_waiting(&mut self) -> io::Result<()> {
-        while let Some((name, position, bytes)) = self.unwritten.front().cloned() {
-            match self.write(name, position, &bytes) {
-                Ok(()) => drop(self.unwritten.pop_front()),
-                Err(error) if is_full(&error) => break,
+    fn queue(&mut self, next: Waiting) -> io::Result<()> {
+        self.waiting.push_back(next);
+        if self.waiting.len() == 1 { self.write_waiting().map(drop) } else { Ok(()) }
+    }
+
+    /// Writes until the disk is full, or a file has got a whole piece. That file is returned.
+    fn write_waiting(&mut self) -> io::Result<Option<Name>> {
+        self.is_full = false;
+        while let Some(next) = self.waiting.front_mut() {
+            let next = match next {
+                Waiting::Write(next) => next,
+                Waiting::Sync(number) => {
+                    self.requested = Some(*number);
+                    self.waiting.pop_front();
+                    continue;
+                }
+            };
+            let (name, position) = (next.name, next.position);
+            let room = self.piece_bytes.saturating_sub(self.dirty.get(&name).copied().unwrap_or(0));
+            let some = next.bytes.slice(..next.bytes.len().min(room as usize));
+            if room == 0 {
+                return Ok(Some(name));
+            }
+            match self.write(name, position, &some) {
+                Ok(()) => self.advance(some.len()),
+                Err(error) if is_full(&error) => {
+                    self.is_full = true;
+                    break;
+                }
                 Err(error) => return Err(self.located(name, &error)),
             }
         }
-        Ok(())
+        Ok(None)
+    }
+
+    /// So many bytes of the first waiting write are in their file.
+    fn advance(&mut self, bytes: usize) {
+        let Some(Waiting::Write(first)) = self.waiting.front_mut() else { return };
+        *self.dirty.entry(first.name).or_default() += bytes as u64;
+        (first.position, first.bytes) = (first.position + bytes as u64, first.bytes.slice(bytes..));
+        if first.bytes.is_empty() {
+            self.bodies.extend(first.body.map(|place| (first.name.0, place)));
+            self.waiting.pop_front();
+        }
     }
 
     fn write(&mut self, name: Name, position: u64, bytes: &[u8]) -> io::Result<()> {
@@ -205,12 +299,30 @@ impl Segments {
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.create(name)?,
             file => file?,
         };
-        self.dirty.insert(name);
-        self.disk.write(file, position, bytes)?;
-        if position / WRITEBACK_BYTES < (position + bytes.len() as u64) / WRITEBACK_BYTES {
-            // A failed sync may have dropped earlier writes, so it must not be mistaken for a full
-            // disk.
-            self.disk.sync_data(file).map_err(|error| io::Error::other(error.to_string()))?;
+        self.disk.write(file, position, bytes)
+    }
+
+    /// Syncs a file if it has changed, and reports the bodies in it.
+    fn sync(&mut self, name: Name, done: &mut Vec<Done>) -> io::Result<()> {
+        if self.dirty.remove(&name).is_none() {
+            return Ok(());
+        }
+        let file = self.file(name)?;
+        self.disk.sync_data(file).map_err(|error| self.located(name, &error))?;
+        self.piece_bytes = self.disk.piece_bytes();
+        let (stored, others): (VecDeque<_>, _) =
+            self.bodies.iter().partition(|(owner, place)| (*owner, place.segment) == name);
+        if !stored.is_empty() {
+            self.sync_names()?;
+        }
+        self.bodies = others;
+        done.extend(stored.into_iter().map(|(owner, place)| Done::Stored(owner, place)));
+        Ok(())
+    }
+
+    fn sync_names(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.has_new_files) {
+            self.disk.sync_dir(SEGMENTS_DIRECTORY)?;
         }
         Ok(())
     }
@@ -249,9 +361,11 @@ impl Segments {
         }
     }
 
-    fn remove(&mut self, owner: Owner, goes: impl Fn(u64) -> bool) -> io::Result<()> {
-        self.unwritten.retain(|((of, segment), ..)| *of != owner || !goes(*segment));
-        let gone = self.files.extract_if((owner, 0)..=(owner, u64::MAX), |(_, it)| goes(*it));
+    fn remove(&mut self, removal: &Removal) -> io::Result<()> {
+        self.waiting.retain(|it| !matches!(it, Waiting::Write(write) if removal.hits(write.name)));
+        self.bodies.retain(|(owner, place)| !removal.hits((*owner, place.segment)));
+        let of_owner = (removal.owner, 0)..=(removal.owner, u64::MAX);
+        let gone = self.files.extract_if(of_owner, |name| removal.hits(*name));
         for name in gone.collect::<Vec<_>>() {
             self.close(name);
             self.dirty.remove(&name);
@@ -285,11 +399,15 @@ impl Segments {
     fn read(&mut self, name: Name, extent: Extent) -> io::Result<Bytes> {
         let file = self.file(name);
         let read = file.and_then(|file| self.disk.read_up_to(file, extent.position, extent.length));
-        let mut waiting = self.unwritten.iter().filter(|(of, ..)| *of == name).peekable();
+        let waiting = self.waiting.iter().filter_map(|it| match it {
+            Waiting::Write(write) if write.name == name => Some(write),
+            _ => None,
+        });
+        let mut waiting = waiting.peekable();
         let mut bytes = if waiting.peek().is_none() { read? } else { read.unwrap_or_default() };
         // If the file is too short, these zeros fail the checksum.
         bytes.resize(extent.length as usize, 0);
-        for (_, position, data) in waiting {
+        for Unwritten { position, bytes: data, .. } in waiting {
             let from = extent.position.max(*position);
             let until = extent.end().min(position + data.len() as u64);
             if from < until {
@@ -305,7 +423,7 @@ impl Segments {
     }
 }
 
-fn path(((shard, replica), segment): Name) -> String {
+pub(crate) fn path(((shard, replica), segment): Name) -> String {
     format!("{SEGMENTS_DIRECTORY}/{}-{}-{segment}", shard.0, replica.0)
 }
 
@@ -343,7 +461,7 @@ mod tests {
 
     fn syncs(segments: &mut Segments) -> bool {
         segments.run(Job::Sync(1)).unwrap();
-        (0..10).any(|_| segments.work().unwrap().is_some())
+        (0..10).any(|_| !segments.work().unwrap().is_empty())
     }
 
     #[test]

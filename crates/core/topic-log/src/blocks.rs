@@ -1,11 +1,26 @@
 //! The index of the segment files.
 //!
 //! A block is a run of batches that lie together in one file. It is the unit of the index, of
-//! retention, of compaction and of catching up. A file is deleted with the last of its blocks.
+//! retention, of compaction and of catching up. A file is deleted with the last of its blocks,
+//! unless it is [open](crate::place) for large batches.
 
 use crate::codec::structs;
 use crate::machine::{Effects, FileChange, Table};
 use std::collections::BTreeMap;
+
+/// The number of the first file for large batches. Those below are allocated when a write is applied.
+pub const PLACED_SEGMENTS: u64 = 1 << 63;
+
+/// Where a frame begins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Place {
+    /// The file's number in its log.
+    pub segment: u64,
+    /// The first byte.
+    pub position: u64,
+}
+
+structs!(Place { segment, position });
 
 /// A part of a segment file that consists of whole frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -50,9 +65,25 @@ pub(crate) struct Blocks {
     live: BTreeMap<u64, u64>,
     /// The sum of those.
     bytes: u64,
+    /// The end of the newest place that a write has named.
+    pub open: Option<Place>,
 }
 
 impl Blocks {
+    /// A write names a place that ends here. The files before it can get no more blocks.
+    pub fn open_until(&mut self, end: Place, effects: &mut Effects) {
+        // A place that only closes files may have waited while later ones were named.
+        if Some(end) <= self.open {
+            return;
+        }
+        let old = self.open.replace(end).map_or(PLACED_SEGMENTS, |open| open.segment);
+        effects.put(Table::OpenSegment, 0, &end);
+        let unused = old + u64::from(self.live_bytes(old) > 0)..end.segment;
+        if !unused.is_empty() {
+            effects.files.push(FileChange::Remove(unused));
+        }
+    }
+
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -100,7 +131,9 @@ impl Blocks {
         *live -= extent.length;
         if *live == 0 {
             self.live.remove(&extent.segment);
-            effects.files.push(FileChange::Remove(extent.segment));
+            if self.open.is_none_or(|open| open.segment != extent.segment) {
+                effects.files.push(FileChange::Remove(extent.segment..extent.segment + 1));
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The format of a segment file: one frame for each batch, with nothing between them.
+//! The format of a segment file: one frame for each batch. Within a block, nothing lies between them.
 //!
 //! | bytes | field |
 //! | --- | --- |
@@ -11,7 +11,7 @@
 //! The place is the shard, the segment and the position. It is not stored, but it enters the
 //! checksum, so a frame that the disk wrote to the wrong place is found to be damaged.
 
-use crate::blocks::Extent;
+use crate::blocks::{Extent, Place};
 use crate::request::{Batch, Content, Marker};
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
@@ -21,6 +21,13 @@ const HEADER_BYTES: usize = 29;
 const MARKER_BYTES: usize = 19;
 const RECORDS: u8 = 1;
 const MARKER: u8 = 2;
+
+impl Place {
+    /// Where the body of its frame begins.
+    pub fn body_position(self) -> u64 {
+        self.position + HEADER_BYTES as u64
+    }
+}
 
 /// The bytes that a batch takes in a file.
 pub fn length(batch: &Batch) -> u64 {
@@ -37,12 +44,7 @@ pub fn encode(shard: ShardId, extent: Extent, batches: &[Batch]) -> Bytes {
     let mut out = Writer::with_capacity(extent.length as usize);
     for batch in batches {
         let at = out.len();
-        out.u32(0);
-        out.u32(content_length(batch) as u32);
-        out.u8(if matches!(batch.content, Content::Records(_)) { RECORDS } else { MARKER });
-        out.u64(batch.offset);
-        out.u32(batch.count);
-        out.i64(batch.time);
+        begin(&mut out, batch);
         match &batch.content {
             Content::Records(body) => out.raw(body),
             Content::Marker(marker) => {
@@ -56,6 +58,16 @@ pub fn encode(shard: ShardId, extent: Extent, batches: &[Batch]) -> Bytes {
         sum.copy_from_slice(&checksum(shard, extent, at, rest).to_le_bytes());
     }
     assert_eq!(out.len() as u64, extent.length, "the batches must fill {extent:?}");
+    out.finish()
+}
+
+/// The header of the frame that fills an extent, whose body of records is in its place already.
+pub fn header(shard: ShardId, extent: Extent, batch: &Batch) -> Bytes {
+    let Content::Records(body) = &batch.content else { panic!("a marker has no place") };
+    let mut out = Writer::with_capacity(HEADER_BYTES);
+    begin(&mut out, batch);
+    let (sum, rest) = out.buffer().split_at_mut(4);
+    sum.copy_from_slice(&crc32c_append(checksum(shard, extent, 0, rest), body).to_le_bytes());
     out.finish()
 }
 
@@ -83,6 +95,16 @@ pub fn decode(shard: ShardId, extent: Extent, bytes: Bytes) -> Result<Vec<Batch>
         batches.push(Batch { offset, count, time, content });
     }
     Ok(batches)
+}
+
+/// Appends a frame's header, without its checksum.
+fn begin(out: &mut Writer, batch: &Batch) {
+    out.u32(0);
+    out.u32(content_length(batch) as u32);
+    out.u8(if matches!(batch.content, Content::Records(_)) { RECORDS } else { MARKER });
+    out.u64(batch.offset);
+    out.u32(batch.count);
+    out.i64(batch.time);
 }
 
 fn content_length(batch: &Batch) -> usize {

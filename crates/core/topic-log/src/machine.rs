@@ -3,7 +3,7 @@
 //! A row's key is its table and a number, and its value is a format byte and the encoded struct.
 //! The machine keeps all rows in memory.
 
-use crate::blocks::{Block, Blocks, Extent};
+use crate::blocks::{Block, Blocks, Extent, PLACED_SEGMENTS, Place};
 use crate::codec::{Codec, structs};
 use crate::frame;
 use crate::producers::{Producers, Sent};
@@ -11,6 +11,7 @@ use crate::request::*;
 use base::Bytes;
 use base::codec::{DecodeError, Reader, Writer};
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 
 const ROW_FORMAT: u8 = 1;
 /// A block takes no more batches once it has this size. A read loads at most this much in vain.
@@ -77,8 +78,10 @@ pub struct Effects {
 pub enum FileChange {
     /// These batches fill this extent.
     Write(Extent, Vec<Batch>),
-    /// This segment is no longer needed.
-    Remove(u64),
+    /// This batch fills this extent, where its body lies already.
+    WriteHeader(Extent, Batch),
+    /// These segments are no longer needed.
+    Remove(Range<u64>),
 }
 
 /// The first byte of a row's key.
@@ -89,11 +92,18 @@ pub(crate) enum Table {
     Producers = 2,
     Aborts = 3,
     ConfigVersion = 4,
+    OpenSegment = 5,
 }
 
 impl Table {
-    const ALL: [Table; 5] =
-        [Table::Header, Table::Blocks, Table::Producers, Table::Aborts, Table::ConfigVersion];
+    const ALL: [Table; 6] = [
+        Table::Header,
+        Table::Blocks,
+        Table::Producers,
+        Table::Aborts,
+        Table::ConfigVersion,
+        Table::OpenSegment,
+    ];
 
     fn key(self, number: u64) -> Bytes {
         [&[self as u8][..], &number.to_be_bytes()].concat().into()
@@ -129,15 +139,27 @@ impl Partition {
             (ROW_FORMAT, Table::Producers) => self.producers.load(number, Codec::decode(&mut r)?),
             (ROW_FORMAT, Table::Aborts) => self.producers.load_abort(Codec::decode(&mut r)?),
             (ROW_FORMAT, Table::ConfigVersion) => self.config_version = Codec::decode(&mut r)?,
+            (ROW_FORMAT, Table::OpenSegment) => self.blocks.open = Some(Codec::decode(&mut r)?),
             (seen, _) => return Err(DecodeError::unknown("row format of a log", seen)),
         }
         r.end()
     }
 
-    /// Applies a committed write at the cluster's time `now_ms`.
-    pub fn apply(&mut self, now_ms: u64, write: &Write, effects: &mut Effects) -> Answer {
+    /// Applies a committed write at the cluster's time `now_ms`. If its entry names a place, the body
+    /// that it appends lies there.
+    pub fn apply(
+        &mut self,
+        now_ms: u64,
+        write: &Write,
+        place: Option<Place>,
+        effects: &mut Effects,
+    ) -> Answer {
         let before = self.header.clone();
-        let outcome = write.check().and_then(|()| self.change(now_ms, write, effects));
+        if let Some(place) = place {
+            let end = write.body().map(|body| place.body_position() + body.len() as u64);
+            self.blocks.open_until(Place { position: end.unwrap_or(0), ..place }, effects);
+        }
+        let outcome = write.check().and_then(|()| self.change(now_ms, write, place, effects));
         self.expire(now_ms, effects);
         if self.header != before {
             let Header { start, end, .. } = self.header;
@@ -173,9 +195,14 @@ impl Partition {
         self.blocks.segments().collect()
     }
 
-    /// The number of the newest segment. Up to there, one that it does not need is never needed.
-    pub fn last_segment(&self) -> u64 {
-        self.header.segments
+    /// The numbers of the segments that are never needed again, unless they are needed now.
+    pub fn past_segments(&self) -> [Range<u64>; 2] {
+        let open = self.blocks.open.map_or(PLACED_SEGMENTS, |open| open.segment);
+        [0..self.header.segments + 1, PLACED_SEGMENTS..open]
+    }
+
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.header.config.segment_bytes
     }
 
     /// The parts of files that it needs. Each begins at the same position on every replica.
@@ -198,6 +225,7 @@ impl Partition {
         &mut self,
         now_ms: u64,
         write: &Write,
+        place: Option<Place>,
         effects: &mut Effects,
     ) -> Result<Option<Sent>, Rejection> {
         match write {
@@ -205,17 +233,14 @@ impl Partition {
                 return Err(Rejection::OutOfRange(self.bounds()));
             }
             Write::Append(append) | Write::AppendAt(_, append) => {
-                return self.append(now_ms, append, effects).map(Some);
+                return self.append(now_ms, append, place, effects).map(Some);
             }
             Write::EndTransaction(marker) => {
                 let offset = self.header.end;
                 if let Some(marker) = self.producers.end(now_ms, *marker, offset, effects) {
                     let content = Content::Marker(marker);
-                    self.push(
-                        now_ms,
-                        Batch { offset, count: 1, time: now_ms as i64, content },
-                        effects,
-                    );
+                    let batch = Batch { offset, count: 1, time: now_ms as i64, content };
+                    self.push(now_ms, batch, None, effects);
                 }
             }
             Write::Configure(config) => self.configure(0, *config, effects)?,
@@ -252,6 +277,7 @@ impl Partition {
         &mut self,
         now_ms: u64,
         append: &Append,
+        place: Option<Place>,
         effects: &mut Effects,
     ) -> Result<Sent, Rejection> {
         let (offset, count) = (self.header.end, append.count);
@@ -266,15 +292,20 @@ impl Partition {
             self.producers.appended(now_ms, producer, sent, effects);
         }
         let content = Content::Records(append.body.clone());
-        self.push(now_ms, Batch { offset, count, time, content }, effects);
+        self.push(now_ms, Batch { offset, count, time, content }, place, effects);
         Ok(sent)
     }
 
     /// Stores a batch at the end.
-    fn push(&mut self, now_ms: u64, batch: Batch, effects: &mut Effects) {
-        let batches = vec![batch];
-        let extent = self.allocate(|header| &mut header.appends, &batches);
-        let mut block = block_of(&batches, extent, now_ms, now_ms);
+    fn push(&mut self, now_ms: u64, batch: Batch, place: Option<Place>, effects: &mut Effects) {
+        let batches = std::slice::from_ref(&batch);
+        let extent = match place {
+            Some(Place { segment, position }) => {
+                Extent { segment, position, length: frame::length(&batch) }
+            }
+            None => self.allocate(|header| &mut header.appends, batches),
+        };
+        let mut block = block_of(batches, extent, now_ms, now_ms);
         if self.tail.len() == TAIL_BATCHES {
             self.tail.pop_front();
         }
@@ -291,7 +322,10 @@ impl Partition {
         }
         self.header.end = block.until;
         self.blocks.put(block, effects);
-        effects.files.push(FileChange::Write(extent, batches));
+        effects.files.push(match place {
+            Some(_) => FileChange::WriteHeader(extent, batch),
+            None => FileChange::Write(extent, vec![batch]),
+        });
     }
 
     /// Finds room for batches. A file from which a block was deleted takes no more, so that it can

@@ -2,7 +2,7 @@
 
 use crate::machine::{Effects, FileChange, Partition};
 use crate::request::{Answer, Query, Write};
-use crate::{Extent, frame};
+use crate::{Extent, Place, frame};
 use base::{Bytes, ShardId};
 use std::collections::BTreeMap;
 
@@ -20,8 +20,16 @@ pub struct MemoryLog {
 impl MemoryLog {
     /// Applies a write at this time.
     pub fn write(&mut self, now_ms: u64, write: &Write) -> Answer {
+        self.write_at(now_ms, write, None)
+    }
+
+    /// The same for a write whose entry may name a place.
+    pub(crate) fn write_at(&mut self, now_ms: u64, write: &Write, place: Option<Place>) -> Answer {
+        if let Some((place, body)) = place.zip(write.body()) {
+            self.put(place.segment, place.body_position(), body);
+        }
         let mut effects = Effects::default();
-        let answer = self.partition.apply(now_ms, write, &mut effects);
+        let answer = self.partition.apply(now_ms, write, place, &mut effects);
         for (key, row) in effects.rows {
             match row {
                 Some(row) => self.rows.insert(key, row),
@@ -35,10 +43,23 @@ impl MemoryLog {
                     assert_eq!(file.len() as u64, extent.position, "files are only appended to");
                     file.extend_from_slice(&frame::encode(SHARD, extent, &batches));
                 }
-                FileChange::Remove(segment) => drop(self.files.remove(&segment)),
+                FileChange::WriteHeader(extent, batch) => {
+                    self.put(
+                        extent.segment,
+                        extent.position,
+                        &frame::header(SHARD, extent, &batch),
+                    );
+                }
+                FileChange::Remove(segments) => self.files.retain(|it, _| !segments.contains(it)),
             }
         }
         answer
+    }
+
+    fn put(&mut self, segment: u64, position: u64, bytes: &[u8]) {
+        let (file, at) = (self.files.entry(segment).or_default(), position as usize);
+        file.resize(file.len().max(at + bytes.len()), 0);
+        file[at..at + bytes.len()].copy_from_slice(bytes);
     }
 
     /// Answers a query without waiting.

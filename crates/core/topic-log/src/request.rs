@@ -322,6 +322,14 @@ impl Write {
         }
     }
 
+    /// The body of the batch that it appends.
+    pub fn body(&self) -> Option<&Bytes> {
+        match self {
+            Write::Append(append) | Write::AppendAt(_, append) => Some(&append.body),
+            _ => None,
+        }
+    }
+
     /// Whether it needs disk space.
     pub fn grows(&self) -> bool {
         matches!(self, Write::Append(_) | Write::AppendAt(..) | Write::Rewrite(_))

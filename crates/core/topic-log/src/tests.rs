@@ -1,8 +1,8 @@
 //! The rules for producers follow Kafka's. The random test compares the log with a plain list.
 
 use super::*;
-use base::Random;
 use base::codec::{Reader, Writer};
+use base::{Random, Term};
 
 fn append(producer: Option<Producer>, count: u32, bytes: usize) -> Write {
     Write::Append(Append { body: vec![7; bytes].into(), count, time: None, producer })
@@ -131,14 +131,16 @@ fn a_batch_for_one_offset_is_stored_there_or_nowhere() {
 fn random_writes_and_queries_agree_with_a_list_also_after_reloading_the_rows() {
     for seed in 0..20 {
         let (random, mut log) = (&mut Random::new(seed), MemoryLog::default());
-        let mut list: Vec<Batch> = Vec::new();
+        let (mut list, mut leader) = (Vec::<Batch>::new(), Leader::default());
         let config =
             Config { retention_bytes: Some(3 << 20), segment_bytes: 300_000, ..Config::default() };
         log.write(0, &Write::ConfigureAt(seed % 2, config));
         for _ in 0..400 {
-            change(&mut log, &mut list, random);
+            change(&mut log, &mut leader, &mut list, random);
             compare(&log, &list, random);
         }
+        leader.term.0 += 1;
+        leader.close(&mut log);
         let mut loaded = Partition { tail: log.partition.tail.clone(), ..Partition::default() };
         log.rows.iter().for_each(|(key, row)| loaded.load(key, row.clone()).unwrap());
         assert_eq!(loaded, log.partition);
@@ -146,7 +148,42 @@ fn random_writes_and_queries_agree_with_a_list_also_after_reloading_the_rows() {
     }
 }
 
-fn change(log: &mut MemoryLog, list: &mut Vec<Batch>, random: &mut Random) {
+#[derive(Default)]
+struct Leader {
+    term: Term,
+    places: Places,
+}
+
+impl Leader {
+    fn place(&mut self, log: &MemoryLog, write: &Write) -> Option<Place> {
+        self.places.take(self.term, &log.partition, write.body()?.len())
+    }
+
+    fn close(&mut self, log: &mut MemoryLog) {
+        if let Some(place) = self.places.close(self.term, &log.partition) {
+            log.write_at(0, &Write::Expire, Some(place));
+        }
+    }
+}
+
+#[test]
+fn a_file_of_large_batches_outlives_its_blocks_until_it_is_closed() {
+    let (log, leader, write) =
+        (&mut MemoryLog::default(), &mut Leader::default(), append(None, 1, 99));
+    let places = [leader.place(log, &write), leader.place(log, &write)];
+    log.write_at(0, &write, places[0]);
+    leader.close(log);
+    log.write(0, &Write::DeleteBefore(1));
+    assert_eq!(log.files.len(), 1, "the second body may lie there already");
+    log.write_at(0, &write, places[1]);
+    assert_eq!(committed(log, 1).batches.len(), 1);
+    log.write(0, &Write::DeleteBefore(2));
+    leader.close(log);
+    assert!(log.files.is_empty());
+    assert_eq!(leader.places.close(leader.term, &log.partition), None);
+}
+
+fn change(log: &mut MemoryLog, leader: &mut Leader, list: &mut Vec<Batch>, random: &mut Random) {
     let Bounds { start, end, .. } = log.partition.bounds();
     let write = match random.below(20) {
         0 => Write::DeleteBefore(end.min(start + random.below(9))),
@@ -171,7 +208,17 @@ fn change(log: &mut MemoryLog, list: &mut Vec<Batch>, random: &mut Random) {
     };
     let mut out = Writer::new();
     write.encode(&mut out);
-    log.write(0, &Write::decode(&mut Reader::new(out.finish())).unwrap());
+    if random.chance(1, 20) {
+        // This body is never committed, and its leader may be replaced.
+        let lost = leader.place(log, &append(None, 1, 9)).unwrap();
+        log.files.entry(lost.segment).or_default();
+        leader.term.0 += random.below(2);
+    }
+    let place = random.chance(1, 2).then(|| leader.place(log, &write)).flatten();
+    log.write_at(0, &Write::decode(&mut Reader::new(out.finish())).unwrap(), place);
+    if random.chance(1, 10) {
+        leader.close(log);
+    }
     if matches!(write, Write::Rewrite(_)) {
         assert_eq!(log.write(0, &write), Answer::Rejected(Rejection::Stale));
     }

@@ -190,8 +190,6 @@ pub struct Metrics {
     pub log_bytes: Counter,
     /// 1 while the log has no room.
     pub log_full: Gauge,
-    /// 1 while even small syncs of the log take about a millisecond or more.
-    pub log_is_slow: Gauge,
     /// Questions to the tables.
     pub fetches: Counter,
     /// How long a question to the tables took.

@@ -81,7 +81,7 @@ pub(crate) fn open(path: &Path, options: &DiskOptions) -> Result<Opened, String>
         let node = identity.node;
         tracing::info!(%node, at = %torn, "the log ended in an incomplete batch, which was discarded");
     }
-    let (lock, segments) = (Box::new(lock), Box::new(RealDisk::new(path)));
+    let (lock, segments) = (Box::new(lock), Box::new(RealDisk::for_bulk(path)));
     Ok(Opened {
         lock,
         identity,

@@ -1,12 +1,14 @@
 //! The files of one disk.
 
+use handle::locked;
 use rustix::buffer::spare_capacity;
 use rustix::io::{pread, retry_on_intr};
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use volume::Volume;
 
 /// A flat directory of files that are only appended to. Nothing is durable before it is synced.
 pub trait Disk: Send + Sync + 'static {
@@ -70,7 +72,9 @@ impl Disk for Directory {
         for directory in self.0.ancestors().take(existing + 1) {
             File::open(directory)?.sync_all()?;
         }
-        Ok(Arc::new(OpenFile { file, path }))
+        let (volume, has_failed) = (Volume::of(&self.0), Mutex::new(false));
+        let piece = Mutex::new(Piece { bytes: 0, bytes_max: volume.piece_bytes() });
+        Ok(Arc::new(OpenFile { file, path, volume, piece, has_failed }))
     }
 
     /// It needs no permission to write, since another user may have put the file back.
@@ -120,18 +124,53 @@ impl Disk for Directory {
     }
 }
 
+/// It is synced whenever it has grown by a piece, so that the write-ahead log never waits for more.
 struct OpenFile {
     file: File,
     path: PathBuf,
+    volume: Arc<Volume>,
+    piece: Mutex<Piece>,
+    /// Whether a sync has failed. It is held during each, since only one caller would learn of that.
+    has_failed: Mutex<bool>,
+}
+
+/// What was appended since the last sync began.
+struct Piece {
+    bytes: u64,
+    bytes_max: u64,
 }
 
 impl Appender for OpenFile {
-    fn append(&self, bytes: &[u8]) -> io::Result<()> {
-        (&self.file).write_all(bytes)
+    fn append(&self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            let mut piece = locked(&self.piece);
+            let room = (piece.bytes_max - piece.bytes) as usize;
+            if room == 0 {
+                drop(piece);
+                self.sync()?;
+                continue;
+            }
+            let some;
+            (some, bytes) = bytes.split_at(room.min(bytes.len()));
+            piece.bytes += some.len() as u64;
+            (&self.file).write_all(some)?;
+        }
+        Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        let mut has_failed = locked(&self.has_failed);
+        if *has_failed {
+            return Err(io::Error::other("an earlier sync of the file failed"));
+        }
+        let next = || Piece { bytes: 0, bytes_max: self.volume.piece_bytes() };
+        let bytes = locked(&self.piece).bytes;
+        let synced = self.volume.sync_bulk(bytes, || {
+            *locked(&self.piece) = next();
+            self.file.sync_data()
+        });
+        *has_failed = synced.is_err();
+        synced
     }
 
     fn size(&self) -> io::Result<Option<u64>> {

@@ -2,7 +2,7 @@
 
 use base::{Entry, HardState, LogStart, ShardId};
 use state::ShardKind;
-use storage::wal::{IoClass, Record};
+use storage::wal::{Body, IoClass, Record};
 
 #[derive(Debug, Default)]
 pub(crate) struct LogBatches([LogBatch; 2]);
@@ -16,11 +16,13 @@ pub(crate) struct LogBatch {
 
 impl LogBatch {
     /// Adds what a shard's Raft wants to be durable, in an order that a crash may cut short.
+    /// `bodies` is empty, or says for each entry whether its body lies in a segment file.
     pub fn persist(
         &mut self,
         shard: ShardId,
         hard_state: Option<HardState>,
-        entries: Vec<Entry>,
+        mut entries: Vec<Entry>,
+        bodies: Vec<Option<Body>>,
         reset: Option<LogStart>,
     ) {
         self.records.extend(reset.map(|start| Record::Reset { shard, start }));
@@ -30,7 +32,12 @@ impl LogBatch {
         let early = hard_state
             .map(|it| HardState { commit: before.map_or(it.commit, |at| at.min(it.commit)), ..it });
         self.records.extend(early.map(|state| Record::HardState { shard, state }));
-        if !entries.is_empty() {
+        if bodies.iter().any(Option::is_some) {
+            self.records.extend(entries.drain(..).zip(bodies).map(|(entry, body)| match body {
+                Some(body) => Record::Placed { shard, entry, body },
+                None => Record::Entries { shard, entries: vec![entry] },
+            }));
+        } else if !entries.is_empty() {
             self.records.push(Record::Entries { shard, entries });
         }
         let late = hard_state.filter(|_| hard_state != early);
@@ -73,7 +80,7 @@ mod tests {
         let entries = Record::Entries { shard, entries: vec![entry.clone()] };
         let records = |commit| {
             let mut batch = LogBatch::default();
-            batch.persist(shard, Some(state(commit)), vec![entry.clone()], None);
+            batch.persist(shard, Some(state(commit)), vec![entry.clone()], Vec::new(), None);
             batch.records
         };
         assert_eq!(records(8), [record(7), entries.clone(), record(8)]);

@@ -45,8 +45,8 @@ use api::trace::{Context, Step};
 use api::{Answer, Reply, Request, channel};
 use base::codec::Writer;
 use base::{
-    Bytes, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random, Refusal, ReplicaId,
-    ShardId, Stamp, Time,
+    Bytes, ClusterVersion, ConnId, Failure, Incarnation, Index, Mono, NodeId, NotDone, Random,
+    Refusal, ReplicaId, ShardId, Stamp, Time,
 };
 use client_cache::Cached;
 use descriptor::DataIds;
@@ -142,8 +142,8 @@ pub(crate) struct Core {
     pub lapse_at: Option<Mono>,
     /// Messages of peers wait that there was no time for: somebody's silence may be this node's own.
     pub behind: bool,
-    /// The disk, and not the processor, decides how long a write takes.
-    pub has_slow_syncs: bool,
+    /// The cluster's version, which says what may be sent and stored.
+    pub version: ClusterVersion,
     pub engine: Engine,
     pub collections: CollectionCache,
     pub ids: DataIds,
@@ -220,7 +220,7 @@ impl Core {
             upset: false,
             lapse_at: None,
             behind: false,
-            has_slow_syncs: false,
+            version: ClusterVersion::PREVIOUS,
             engine: Engine::new(options.engine.clone(), boot.generation),
             collections: CollectionCache::new(options.engine.cache_bytes / 4),
             ids,

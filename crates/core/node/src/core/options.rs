@@ -49,6 +49,9 @@ pub struct Options {
     pub entry_whole_bytes_max: usize,
     /// Bytes of such a part. Default 512 KiB: a millisecond of a turn, and of a fast link.
     pub entry_part_bytes: usize,
+    /// Bytes of a topic's batch from which on it is written only to its segment file, and not to the
+    /// log too. Default 64 KiB: for less, a second copy is cheaper than a sync of its own.
+    pub placed_bytes_min: usize,
     /// How often the leader looks for what is due (expired keys, unused sessions), in ns.
     /// Default 250 ms.
     pub sweep_ns: u64,
@@ -123,6 +126,7 @@ impl Default for Options {
             entry_bytes_max: 128 << 10,
             entry_whole_bytes_max: (4 << 20) + (256 << 10),
             entry_part_bytes: 512 << 10,
+            placed_bytes_min: 64 << 10,
             sweep_ns: 250 * MILLISECOND,
             lost_ns: 10_000 * MILLISECOND,
             flush_log_bytes: 32 << 20,

@@ -8,7 +8,7 @@ use api::Reply;
 use base::{Failure, Mono, NotDone};
 use state::Machine;
 use std::time::Duration;
-use storage::segments::{Job, Owner};
+use storage::segments::{Owner, Removal};
 use topic_log::{Answer, LogId, Partition, Query, Read, Rejection};
 
 /// A read waits for at most this long.
@@ -96,8 +96,10 @@ pub(super) fn write_files(cx: &mut Context, reply: &mut state::Reply) {
 /// Deletes the files that the rows do not refer to.
 pub(super) fn remove_unused_segments(cx: &mut Context) {
     if let Machine::Log(partition) = cx.state {
-        let (last, kept) = (partition.last_segment(), partition.segments());
-        cx.core.files.remove_later(Job::Retain(cx.owner, last, kept));
+        for segments in partition.past_segments().into_iter().filter(|it| !it.is_empty()) {
+            let kept = partition.segments();
+            cx.core.files.remove_later(Removal { owner: cx.owner, segments, kept });
+        }
     }
 }
 

@@ -56,6 +56,7 @@ impl Node {
             Some(delta) => {
                 self.cluster.map_at = index;
                 let former = self.cluster.follow_delta(map, &delta);
+                self.core.version = self.cluster.map.version();
                 self.spans_changed(&former);
                 let changed: Vec<ShardId> = former.into_keys().collect();
                 self.with_control(|control, cx| control.hosting.check_shards(cx, &changed));
@@ -88,6 +89,7 @@ impl Node {
             return;
         }
         let before = self.cluster.follow_root(map, self.core.me);
+        self.core.version = self.cluster.map.version();
         let (nodes, dead) = (&self.cluster.map.nodes, &self.cluster.map.dead);
         let members_changed = *nodes != before.nodes || *dead != before.dead;
         if !before.caches.is_empty() {

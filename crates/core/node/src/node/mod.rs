@@ -204,11 +204,6 @@ impl Node {
         self.core.behind = behind;
     }
 
-    /// Whether the log's syncs take so long that writes should not wait for each other's entries.
-    pub fn set_slow_syncs(&mut self, are_slow: bool) {
-        self.core.has_slow_syncs = are_slow;
-    }
-
     /// What was done since this was last asked.
     pub fn take_work(&mut self) -> Work {
         std::mem::take(&mut self.core.work)

@@ -281,6 +281,11 @@ impl Data {
         }
     }
 
+    /// See [`Partition::open_segment`].
+    pub fn open_segment(&self) -> Option<u64> {
+        self.partition()?.open_segment()
+    }
+
     /// The name under which this replica keeps its segment files.
     pub fn owner(&self) -> Owner {
         (self.descriptor.shard, self.descriptor.replica)

@@ -18,7 +18,7 @@ use state::ShardKind;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use storage::engine::FlushJob;
-use storage::segments::Job;
+use storage::segments::{Owner, Removal};
 use storage::tables::Retention;
 
 /// How many bytes of their Raft logs all `log` shards together keep for slow followers. A follower
@@ -59,6 +59,8 @@ pub(crate) struct Flush {
     pub unused: BTreeSet<u64>,
     /// Dropped replicas whose descriptors may still be in the tables.
     pub dropped: BTreeSet<ShardId>,
+    /// Dropped replicas of `log` shards, until this ticket has removed them from the write-ahead log.
+    dropped_logs: Vec<(Owner, u64)>,
     /// Data ids that nothing in the tables refers to, as of the last flush.
     dead: BTreeSet<u64>,
     /// What the tables were last told to keep, and whether a scan kept some dead ids out of that.
@@ -73,7 +75,9 @@ struct Frozen {
     /// Nor before this sync of the segment files has ended.
     sync: u64,
     /// Segment files that nothing in it refers to.
-    removals: Vec<Job>,
+    removals: Vec<Removal>,
+    /// The files that its `log` shards have open for large batches.
+    open_segments: Vec<(Owner, u64)>,
     applied: Vec<(ShardId, Index)>,
     /// Data ids that nothing in it refers to. Those that died since then are still referred to by
     /// what is on the disk: after a crash their rows would be needed again.
@@ -88,10 +92,20 @@ impl Flush {
         if let Some(Frozen { job: Some((after @ THIS_TURN, _)), .. }) = self.frozen.back_mut() {
             *after = ticket;
         }
+        for (_, after) in self.dropped_logs.iter_mut().filter(|(_, after)| *after == THIS_TURN) {
+            *after = ticket;
+        }
+    }
+
+    pub fn note_dropped_log(&mut self, owner: Owner) {
+        self.dropped_logs.push((owner, THIS_TURN));
     }
 
     pub fn durable_through(&mut self, core: &mut Core, ticket: u64) {
         self.durable = ticket;
+        for (owner, _) in self.dropped_logs.extract_if(.., |(_, after)| *after <= ticket) {
+            core.files.note_needed_from(owner, u64::MAX);
+        }
         self.hand_out(core);
     }
 
@@ -99,8 +113,17 @@ impl Flush {
     /// space, so they go at once. After a crash, replay then deletes their batches again.
     pub fn hasten_removals(&mut self, core: &mut Core) {
         if core.disk_full() {
-            let frozen = self.frozen.iter_mut().flat_map(|it| std::mem::take(&mut it.removals));
-            core.effects.extend(frozen.chain(core.files.take_removals()).map(Effect::Segments));
+            let Core { files, effects, .. } = core;
+            for frozen in &mut self.frozen {
+                let removals = std::mem::take(&mut frozen.removals).into_iter();
+                frozen.removals =
+                    removals.filter_map(|it| files.remove_early(it, effects)).collect();
+            }
+            for removal in files.take_removals() {
+                if let Some(rest) = files.remove_early(removal, effects) {
+                    files.remove_later(rest);
+                }
+            }
         }
         self.forced |= core.files.has_removals() && self.frozen_at + REMOVAL_DELAY <= core.now.mono;
     }
@@ -159,7 +182,18 @@ impl Flush {
         let sync = core.files.sync(&mut core.effects);
         let removals = core.files.take_removals();
         self.frozen_at = core.now.mono;
-        self.frozen.push_back(Frozen { id, job, sync, removals, applied, dead, installing });
+        let open = |shard: &Replica| Some((shard.data.owner(), shard.data.open_segment()?));
+        let open_segments = shards.values().filter_map(open).collect();
+        self.frozen.push_back(Frozen {
+            id,
+            job,
+            sync,
+            removals,
+            open_segments,
+            applied,
+            dead,
+            installing,
+        });
         self.hand_out(core);
     }
 
@@ -177,6 +211,7 @@ impl Flush {
         self.catching_up.retain(|shard| *shard != id);
         for frozen in &mut self.frozen {
             frozen.applied.retain(|(shard, _)| *shard != id);
+            frozen.open_segments.retain(|((shard, _), _)| *shard != id);
         }
     }
 
@@ -191,7 +226,10 @@ impl Flush {
         let flushed = self.frozen.pop_front().expect("a flush was under way");
         assert_eq!(flushed.id, id, "flushes end in order");
         core.engine.flushed(id, generation);
-        core.effects.extend(flushed.removals.into_iter().map(Effect::Segments));
+        for (owner, segment) in flushed.open_segments {
+            core.files.note_needed_from(owner, segment);
+        }
+        flushed.removals.into_iter().for_each(|it| core.files.remove(it, &mut core.effects));
         for (shard, applied) in &flushed.applied {
             let Some(shard) = shards.get_mut(shard) else { continue };
             shard.flushed = shard.flushed.max(*applied);

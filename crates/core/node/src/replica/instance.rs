@@ -1,6 +1,7 @@
 //! One replica, which owns its parts and passes events between them. No part knows [`Replica`].
 
 use super::apply::Applier;
+use super::bodies;
 use super::catch_up::CatchUp;
 use super::context::Context;
 use super::data::Data;
@@ -30,9 +31,10 @@ use state::keyspace::row;
 use state::kv::{self, Answer, Bucket, Op};
 use state::tree::Tree;
 use state::two_phase::{Ledger, Step, TransactionId};
-use state::{Command, Machine, Rows};
+use state::{Command, Machine, Rows, ShardKind};
 use storage::engine::FetchId as RowFetch;
 use storage::wal::Record;
+use topic_log::Write;
 
 /// A replica of a shard.
 #[derive(Debug)]
@@ -155,14 +157,22 @@ impl Replica {
         self.writer.delay_ns(self.applied(), now)
     }
 
-    /// Whether this leader should log that batches have expired. Any other write would do that too.
-    pub fn has_expired_batches(&self, core: &Core) -> bool {
-        self.data.partition().is_some_and(|partition| {
-            self.leads()
-                && self.writer.queue.ready.is_empty()
-                && self.writer.in_flight.pending.is_empty()
-                && partition.has_expired(self.member.raft.shard_time(core).millis())
+    /// Whether this leader should log that batches have expired, which any other write would do too,
+    /// or that a file takes no more.
+    pub fn has_files_to_free(&self, core: &Core) -> bool {
+        self.data.partition().filter(|_| self.leads()).is_some_and(|partition| {
+            partition.should_close_segment(self.member.raft.term())
+                || self.writer.queue.ready.is_empty()
+                    && self.writer.in_flight.pending.is_empty()
+                    && partition.has_expired(self.member.raft.shard_time(core).millis())
         })
+    }
+
+    /// Logs that.
+    pub fn free_files(&mut self) {
+        let (term, places) = (self.member.raft.term(), &mut self.writer.places);
+        let place = self.data.partition().and_then(|partition| places.close(term, partition));
+        self.propose(Command::Log(place, Box::new(Write::Expire)));
     }
 
     // ---- requests
@@ -498,8 +508,15 @@ impl Replica {
     fn carry_out(&mut self, core: &mut Core, effect: raft::Effect) {
         match effect {
             raft::Effect::Persist { ticket, hard_state, entries, reset } => {
-                let batch = core.log.of(self.data.descriptor.kind);
-                batch.persist(self.id, hard_state, entries, reset);
+                let (kind, owner) = (self.data.descriptor.kind, self.data.owner());
+                let bodies = match kind {
+                    ShardKind::Log => {
+                        entries.iter().map(|it| bodies::write(core, owner, it)).collect()
+                    }
+                    _ => Vec::new(),
+                };
+                let batch = core.log.of(kind);
+                batch.persist(self.id, hard_state, entries, bodies, reset);
                 batch.owed.push((self.id, ticket));
             }
             raft::Effect::Send { to, message } => {

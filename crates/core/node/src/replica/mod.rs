@@ -20,9 +20,10 @@
 //! | `store`, `open`, `set`, `status` | the node's replicas, their start, and which of them are idle |
 //! | `rotation`, `pacing` | which of many shards propose, wake or campaign in a turn |
 //! | `wal_batches`, `flush`, `disk_space` | the write-ahead log, memtables and full disks |
-//! | `scan/`, `snapshot/`, `segments/` | long reads, state transfer, and the files of topics |
+//! | `scan/`, `snapshot/`, `segments/`, `bodies` | long reads, state transfer, and the files of topics |
 
 mod apply;
+mod bodies;
 mod byte_queue;
 mod catch_up;
 mod cold_reads;

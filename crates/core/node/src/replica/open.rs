@@ -1,6 +1,6 @@
 //! Opens replicas: those that the data directory holds, and new ones.
 
-use super::{Replica, Store};
+use super::{Replica, Store, bodies};
 use crate::core::Core;
 use crate::core::descriptor::Descriptor;
 use crate::core::shard_ids::{FOUNDING, is_dynamic};
@@ -11,7 +11,7 @@ use base::{Bytes, Index, Membership, Random, ReplicaId, ShardId};
 use state::meta::ClusterMap;
 use state::{Machine, ShardKind};
 use std::collections::BTreeMap;
-use storage::wal::Record;
+use storage::wal::{Record, RecoveredShard};
 
 impl Store {
     /// Opens the replicas that the descriptors and the write-ahead log describe.
@@ -80,14 +80,13 @@ impl Store {
         &mut self,
         core: &mut Core,
         descriptor: Descriptor,
-        log: Option<storage::wal::RecoveredShard>,
+        log: Option<RecoveredShard>,
         seed: u64,
     ) -> Result<(), String> {
         let applied = descriptor.applied.clone();
-        let (known, hard_state, log_start, entries) = match log {
-            Some(log) => (true, log.hard_state, log.log_start, log.entries),
-            None => (false, base::HardState::default(), applied.clone(), Vec::new()),
-        };
+        let known = log.is_some();
+        let RecoveredShard { hard_state, log_start, entries, missing_body, .. } = log
+            .unwrap_or_else(|| RecoveredShard { log_start: applied.clone(), ..Default::default() });
         // The rows may be ahead of the log: a snapshot was installed and flushed, but the log's own
         // reset was not written before a crash. Then the log begins where the rows are.
         let reaches = applied.index <= log_start.index
@@ -99,10 +98,29 @@ impl Store {
                 descriptor.shard, applied.index, log_start.index
             ));
         }
-        let (log_start, entries) =
+        let (mut log_start, mut entries) =
             if reaches { (log_start, entries) } else { (applied.clone(), Vec::new()) };
         if !known || !reaches {
             self.note_replica(core, &descriptor, log_start.clone());
+        }
+        let (shard, kind) = (descriptor.shard, descriptor.kind);
+        if let Some((index, seen)) = missing_body.filter(|_| reaches) {
+            if index > applied.index {
+                return Err(format!(
+                    "{seen}; that is entry {index} of {shard}, and the disk has changed what was \
+                     durable, so run \"underpin node rebuild\" on this node"
+                ));
+            }
+            // Its file was deleted after a flush, and the entry was only kept for slow followers.
+            entries.retain(|entry| entry.index > applied.index);
+            log_start = applied.clone();
+            core.log.of(kind).records.push(Record::LogStart { shard, start: applied.clone() });
+        }
+        if kind == ShardKind::Log {
+            // On a full disk, the log may have taken a body that its file has not got.
+            for entry in entries.iter().filter(|entry| entry.index > applied.index) {
+                bodies::write(core, (shard, descriptor.replica), entry);
+            }
         }
         let last = entries.last().map_or(log_start.index, |entry| entry.index);
         let committed = hard_state.commit.max(applied.index).min(last);

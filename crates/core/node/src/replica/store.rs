@@ -23,9 +23,8 @@ use base::{Failure, Mono, NodeId, NotDone, ReplicaId, ShardId};
 use state::meta::ClusterMap;
 use state::{Command, Machine, ShardKind};
 use std::collections::BTreeSet;
-use storage::segments::{Done, Job};
+use storage::segments::{Done, Job, Removal};
 use storage::wal::Record;
-use topic_log::Write;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -115,7 +114,8 @@ impl Store {
         let kind = replica.data.descriptor.kind;
         if kind == ShardKind::Log {
             self.transfers.forget(id);
-            core.files.remove_later(Job::Retain(replica.data.owner(), u64::MAX, BTreeSet::new()));
+            core.files.remove_later(Removal::all(replica.data.owner()));
+            self.flush.note_dropped_log(replica.data.owner());
         }
         replica.data.descriptor.spaces.into_values().for_each(|data| core.ids.release(data));
         core.log.of(kind).records.push(Record::Drop { shard: id });
@@ -272,6 +272,11 @@ impl Store {
             }
         }
         replica.data.loading = None;
+        if let Some(open) =
+            replica.data.open_segment().filter(|_| replica.flushed == replica.applied())
+        {
+            core.files.note_needed_from(replica.data.owner(), open);
+        }
         let stamp = replica.data.descriptor.applied.stamp;
         replica.with_driver(core, |driver, cx| driver.loaded(cx, stamp));
         self.transfers.forget(id);
@@ -346,8 +351,8 @@ impl Store {
                 replica.sweep(core, &mut self.scans, true);
                 replica.move_hands(core, &mut self.scans, true);
             }
-            if self.replicas.get(id).is_some_and(|replica| replica.has_expired_batches(core)) {
-                self.propose(*id, Command::Log(Box::new(Write::Expire)));
+            if self.replicas.get(id).is_some_and(|replica| replica.has_files_to_free(core)) {
+                self.replicas.get_mut(id).expect("just seen").free_files();
             }
         }
         self.flush.hasten_removals(core);
@@ -411,6 +416,8 @@ impl Store {
                 self.flush.hand_out(core);
                 self.transfers.request_all(core, &self.replicas);
             }
+            // Only the driver waits for that.
+            Done::Stored(..) => {}
             Done::Read(number, result) => {
                 let repairers = (&mut self.transfers, &mut self.scrubber);
                 segments::batches_read(core, &self.replicas, repairers, number, result);

@@ -174,7 +174,7 @@ pub(crate) fn execute(
         Call::Log(call) => {
             let (log, query) = match *call {
                 log::Call::Write(_, write) if id != META => {
-                    return propose(Command::Log(Box::new(write)));
+                    return propose(Command::Log(None, Box::new(write)));
                 }
                 // At `meta`, any request only asks whether its log exists.
                 log::Call::Write(log, _) => (log, Query::Bounds),

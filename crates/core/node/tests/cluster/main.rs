@@ -252,16 +252,22 @@ fn a_copy_is_of_one_moment_whatever_is_written_flushed_and_emptied_meanwhile() {
     assert_eq!(copy(&mut cluster, 0, others[3], 0), (0, 0, vec![]), "nobody went on with it");
 }
 
-/// Each entry costs every replica a sync: what comes while two are under way shares the next one.
+/// A commit takes 1.5 ms here, which makes a window of 18 entries.
 #[test]
-fn a_few_writes_share_an_entry_while_others_are_under_way() {
+fn writes_share_an_entry_only_while_the_window_is_full() {
+    assert_eq!(entries_for_writes_within_2_ms(20), 20);
+    let entries = entries_for_writes_within_2_ms(200);
+    assert!((19..=37).contains(&entries), "{entries} entries for 200 writes");
+}
+
+fn entries_for_writes_within_2_ms(count: u64) -> u64 {
     let mut cluster = Cluster::new(3, &Options::default());
     cluster.set(1, "k", "v");
     let leader = cluster.leader();
     let last = |cluster: &Cluster| cluster.status(leader).shards[1].last.0;
     let before = last(&cluster);
-    for seq in 1000..1020 {
-        let at = cluster.now + (seq - 1000) * MILLISECOND / 10;
+    for seq in 1000..1000 + count {
+        let at = cluster.now + (seq - 1000) * 2 * MILLISECOND / count;
         let value = text(&seq.to_string());
         let op = Op::Append(text("k"), value);
         let (consistency, call) = (Consistency::Strong, Call::Kv(Batch::one(Bucket(0), op)));
@@ -271,9 +277,8 @@ fn a_few_writes_share_an_entry_while_others_are_under_way() {
     }
     cluster.run_until(cluster.now + 100 * MILLISECOND);
     let answers: Vec<_> = cluster.answers.drain(..).map(|(_, answer)| answer.seq).collect();
-    assert_eq!(answers, (1000..1020).collect::<Vec<u64>>());
-    let entries = last(&cluster) - before;
-    assert!((3..=8).contains(&entries), "{entries} entries for 20 writes within 2 ms");
+    assert_eq!(answers, (1000..1000 + count).collect::<Vec<u64>>());
+    last(&cluster) - before
 }
 
 #[test]

@@ -29,7 +29,11 @@ impl World<'_> {
         }
         let host = &mut self.hosts[number];
         host.tickets.add(class, ticket, ());
-        host.log_queue.enqueue(class, ticket, records);
+        match (class, &mut host.segments) {
+            (IoClass::Topics, Some(thread)) => thread.bodies.hold(ticket, records),
+            _ => host.log_queue.enqueue(class, ticket, records),
+        }
+        self.release_topics(number);
         self.write_log(number);
     }
 

@@ -172,6 +172,7 @@ impl Observer {
         for (shard, log) in &recovered.shards {
             let mut mirror = Mirror { start: log.log_start.index.0, ..Mirror::default() };
             mirror.put(&log.entries);
+            mirror.start_at(log.missing_body.as_ref().map_or(0, |(index, _)| index.0));
             self.mirrors.insert((host, *shard), mirror);
         }
         Ok(())
@@ -206,7 +207,8 @@ impl Observer {
     pub fn logged(&mut self, host: usize, ticket: u64, records: &[Record]) {
         for record in records {
             match record {
-                Record::Entries { shard, entries } => {
+                Record::Entries { shard, .. } | Record::Placed { shard, .. } => {
+                    let entries = record.entries();
                     let mirror = self.mirrors.entry((host, *shard)).or_default();
                     if mirror.put(entries) {
                         self.marks.hit(Mark::SuffixCut);

@@ -59,8 +59,8 @@ pub enum Command {
     Leaderless(Box<leaderless::Step>),
     /// This shard's part in a transaction over several. No log has it: the leader carries it out.
     TwoPhase(Box<two_phase::Step>),
-    /// A command of a `log` shard.
-    Log(Box<topic_log::Write>),
+    /// A command of a `log` shard, and the place that its leader has named for it.
+    Log(Option<topic_log::Place>, Box<topic_log::Write>),
 }
 
 impl Command {
@@ -145,8 +145,13 @@ impl Command {
                 out.u8(12);
                 step.encode(out);
             }
-            Command::Log(write) => {
+            Command::Log(None, write) => {
                 out.u8(13);
+                write.encode(out);
+            }
+            Command::Log(Some(place), write) => {
+                out.u8(14);
+                place.encode(out);
                 write.encode(out);
             }
         }
@@ -184,7 +189,11 @@ impl Command {
             10 => Command::Rows(computed::decode(&mut reader)?),
             11 => Command::Leaderless(Box::new(leaderless::Step::decode(&mut reader)?)),
             12 => Command::TwoPhase(Box::new(two_phase::Step::decode(&mut reader)?)),
-            13 => Command::Log(Box::new(Codec::decode(&mut reader)?)),
+            13 => Command::Log(None, Box::new(Codec::decode(&mut reader)?)),
+            14 => {
+                let place = Codec::decode(&mut reader)?;
+                Command::Log(Some(place), Box::new(Codec::decode(&mut reader)?))
+            }
             seen => return Err(DecodeError::unknown("command", seen)),
         };
         reader.end()?;
@@ -200,7 +209,7 @@ impl Command {
             Command::Rows(rows) => 16 + computed::bytes(rows),
             Command::Leaderless(step) => step.bytes(),
             Command::TwoPhase(step) => step.bytes(),
-            Command::Log(write) => write.bytes(),
+            Command::Log(_, write) => write.bytes(),
             _ => 32,
         }
     }

@@ -147,7 +147,7 @@ impl Machine {
             | Command::HashMark
             | Command::Meta(_)
             | Command::Tree(_)
-            | Command::Log(_)
+            | Command::Log(..)
             | Command::TwoPhase(_) => Vec::new(),
         }
     }
@@ -201,11 +201,11 @@ impl Machine {
                 let answer = tree.apply(stamp, command, changes, &mut events);
                 Reply::Tree(answer, events)
             }
-            (Machine::Log(partition), Command::Log(write)) => {
-                let (answer, files) = log::apply(partition, stamp, write, changes);
+            (Machine::Log(partition), Command::Log(place, write)) => {
+                let (answer, files) = log::apply(partition, stamp, write, *place, changes);
                 Reply::Log(Box::new(answer), files)
             }
-            (Machine::Kv(_), Command::Meta(_) | Command::Tree(_) | Command::Log(_))
+            (Machine::Kv(_), Command::Meta(_) | Command::Tree(_) | Command::Log(..))
             | (Machine::Meta(_) | Machine::Tree(_) | Machine::Log(_), _) => {
                 refused(Refusal::Invalid("command of another kind of shard"))
             }

@@ -26,6 +26,9 @@ use std::io;
 /// The largest unit that is written atomically.
 pub const SECTOR_BYTES: u64 = 512;
 
+/// The size of a piece on a disk that does not measure its times.
+const PIECE_BYTES: u64 = 256 << 10;
+
 /// An open file of one [`Disk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileId(pub u64);
@@ -59,6 +62,11 @@ pub trait Disk: Send + 'static {
 
     /// Makes the file's content durable.
     fn sync_data(&mut self, file: FileId) -> io::Result<()>;
+
+    /// How many bytes bulk work may write to a file before it syncs them. It asks again for each piece.
+    fn piece_bytes(&self) -> u64 {
+        PIECE_BYTES
+    }
 
     /// Makes the creations, renames and removals in `directory` durable.
     fn sync_dir(&mut self, directory: &str) -> io::Result<()>;

@@ -7,6 +7,8 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use volume::Volume;
 
 /// Bytes of zeros written at a time. Linux caches them in folios of this size, and each later sync
 /// visits all blocks of a changed folio.
@@ -16,14 +18,30 @@ const ZEROS: usize = 32 << 10;
 #[derive(Debug)]
 pub struct RealDisk {
     root: PathBuf,
-    files: BTreeMap<FileId, File>,
+    volume: Arc<Volume>,
+    /// Its syncs wait for their turn on the volume.
+    is_bulk: bool,
+    files: BTreeMap<FileId, OpenFile>,
     opened: u64,
+}
+
+#[derive(Debug)]
+struct OpenFile {
+    file: File,
+    unsynced_bytes: u64,
 }
 
 impl RealDisk {
     /// The disk below `root`, which need not exist yet.
     pub fn new(root: impl Into<PathBuf>) -> RealDisk {
-        RealDisk { root: root.into(), files: BTreeMap::new(), opened: 0 }
+        let root = root.into();
+        let volume = Volume::of(&root);
+        RealDisk { root, volume, is_bulk: false, files: BTreeMap::new(), opened: 0 }
+    }
+
+    /// The same for bulk work, whose syncs take turns with all other such work on the volume.
+    pub fn for_bulk(root: impl Into<PathBuf>) -> RealDisk {
+        RealDisk { is_bulk: true, ..RealDisk::new(root) }
     }
 
     /// The root directory.
@@ -34,13 +52,17 @@ impl RealDisk {
     fn keep(&mut self, file: File) -> FileId {
         self.opened += 1;
         let id = FileId(self.opened);
-        self.files.insert(id, file);
+        self.files.insert(id, OpenFile { file, unsynced_bytes: 0 });
         id
     }
 
     fn file(&self, id: FileId) -> io::Result<&File> {
-        self.files.get(&id).ok_or_else(|| io::Error::other("the file was closed before"))
+        self.files.get(&id).map(|open| &open.file).ok_or_else(closed)
     }
+}
+
+fn closed() -> io::Error {
+    io::Error::other("the file was closed before")
 }
 
 /// Creates a directory and its missing parents, and syncs the parent of each, since that holds the
@@ -68,7 +90,7 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
 
 impl Disk for RealDisk {
     fn new_handle(&self) -> Box<dyn Disk> {
-        Box::new(RealDisk::new(&self.root))
+        Box::new(RealDisk { is_bulk: self.is_bulk, ..RealDisk::new(&self.root) })
     }
 
     fn open(&mut self, path: &str) -> io::Result<FileId> {
@@ -103,7 +125,9 @@ impl Disk for RealDisk {
     }
 
     fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file(file)?.write_all_at(bytes, offset)
+        let open = self.files.get_mut(&file).ok_or_else(closed)?;
+        open.unsynced_bytes += bytes.len() as u64;
+        open.file.write_all_at(bytes, offset)
     }
 
     fn write_zeros(&mut self, file: FileId, from: u64, to: u64) -> io::Result<()> {
@@ -118,7 +142,16 @@ impl Disk for RealDisk {
     }
 
     fn sync_data(&mut self, file: FileId) -> io::Result<()> {
-        self.file(file)?.sync_data()
+        let open = self.files.get_mut(&file).ok_or_else(closed)?;
+        let bytes = std::mem::take(&mut open.unsynced_bytes);
+        match self.is_bulk {
+            true => self.volume.sync_bulk(bytes, || open.file.sync_data()),
+            false => self.volume.sync_now(bytes, || open.file.sync_data()),
+        }
+    }
+
+    fn piece_bytes(&self) -> u64 {
+        self.volume.piece_bytes()
     }
 
     fn sync_dir(&mut self, directory: &str) -> io::Result<()> {

@@ -43,6 +43,7 @@ impl Default for DiskCosts {
 #[derive(Clone, Debug)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
+    piece_bytes: u64,
 }
 
 /// What a crash did to the unsynced changes.
@@ -267,7 +268,12 @@ impl SimDisk {
     /// An empty disk without faults, size limit or latency.
     pub fn new() -> SimDisk {
         let state = State { directories: [String::new()].into(), ..State::default() };
-        SimDisk { state: Arc::new(Mutex::new(state)) }
+        SimDisk { state: Arc::new(Mutex::new(state)), piece_bytes: super::PIECE_BYTES }
+    }
+
+    /// Another handle of the disk, on which bulk work syncs after so many bytes.
+    pub fn with_pieces(&self, piece_bytes: u64) -> SimDisk {
+        SimDisk { piece_bytes, ..self.clone() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -284,7 +290,7 @@ impl SimDisk {
     pub fn after_crash(&self, random: &mut Random) -> SimDisk {
         let mut state = self.state().clone();
         state.crash(random);
-        SimDisk { state: Arc::new(Mutex::new(state)) }
+        SimDisk { state: Arc::new(Mutex::new(state)), piece_bytes: self.piece_bytes }
     }
 
     /// Everything that is on the disk now.
@@ -506,6 +512,10 @@ fn missing(path: &str) -> io::Error {
 impl Disk for SimDisk {
     fn new_handle(&self) -> Box<dyn Disk> {
         Box::new(self.clone())
+    }
+
+    fn piece_bytes(&self) -> u64 {
+        self.piece_bytes
     }
 
     fn open(&mut self, path: &str) -> io::Result<FileId> {

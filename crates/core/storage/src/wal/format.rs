@@ -6,13 +6,14 @@
 //! batch     magic 4 | bytes 4 | segment 8 | offset 8 | durable before it 16 | payload crc 4 | crc 4
 //!           payload | zeros up to a multiple of 64
 //! payload   record | record | ..
-//! entry     bytes 4 | crc 4 | the entry
+//! entry     bytes 4 | crc 4 | the entry | a reference, if its body lies in a segment file
 //! ```
 //!
 //! Every checksum covers the owner and the segment's number, so neither another node's file nor a
 //! recycled one is ever taken for this one. An entry has a checksum of its own because it may be
 //! read alone, long after its batch was checked.
 
+use super::bodies::Reference;
 use super::{Position, Record};
 use base::checksum::{crc32c, crc32c_append};
 use base::codec::{DecodeError, Reader, Writer};
@@ -223,6 +224,11 @@ impl Batch {
         let out = &mut self.out;
         match record {
             Record::Entries { .. } => unreachable!("entries are added by Batch::entries"),
+            Record::Placed { shard, entry, body } => {
+                let (rest, reference) = Reference::cut(entry, body);
+                self.head(ENTRIES, *shard, 1);
+                return self.entry(*shard, &rest, Some(&reference));
+            }
             Record::HardState { shard, state } => {
                 out.u8(HARD_STATE);
                 out.u64(shard.0);
@@ -264,7 +270,7 @@ impl Batch {
         let count = fits.count();
         if count > 0 {
             self.head(ENTRIES, shard, count);
-            entries[..count].iter().for_each(|entry| self.entry(shard, entry));
+            entries[..count].iter().for_each(|entry| self.entry(shard, entry, None));
         }
         count
     }
@@ -275,10 +281,13 @@ impl Batch {
         self.out.u32(count as u32);
     }
 
-    fn entry(&mut self, shard: ShardId, entry: &Entry) {
+    fn entry(&mut self, shard: ShardId, entry: &Entry, reference: Option<&Reference>) {
         let at = self.out.len();
         self.out.raw(&[0; ENTRY_HEADER_BYTES]);
         entry.encode(&mut self.out);
+        if let Some(reference) = reference {
+            reference.encode(&mut self.out);
+        }
         let owner = self.owner;
         let buffer = self.out.buffer();
         let bytes = buffer.len() - at - ENTRY_HEADER_BYTES;
@@ -353,6 +362,7 @@ impl Step {
             Step::Record(
                 Record::HardState { shard, .. }
                 | Record::Entries { shard, .. }
+                | Record::Placed { shard, .. }
                 | Record::LogStart { shard, .. }
                 | Record::Reset { shard, .. }
                 | Record::Replica { shard, .. }
@@ -376,6 +386,9 @@ pub(super) fn record_bytes(record: &Record) -> usize {
         Record::HardState { .. } => 1 + 8 + 25,
         Record::Entries { entries, .. } => {
             RECORD_HEAD_BYTES + entries.iter().map(entry_bytes).sum::<usize>()
+        }
+        Record::Placed { entry, body, .. } => {
+            RECORD_HEAD_BYTES + entry_bytes(entry) - body.range.len() + Reference::BYTES_MAX
         }
         Record::LogStart { start, .. } | Record::Reset { start, .. } => 9 + start_bytes(start),
         Record::Replica { about, .. } => 1 + 8 + 8 + 4 + about.len(),
@@ -408,7 +421,7 @@ impl Payload {
     }
 
     /// The next step; `None` at the end.
-    pub fn next(&mut self) -> Result<Option<(Step, Option<Entry>)>, DecodeError> {
+    pub fn next(&mut self) -> Result<Option<(Step, Option<Stored>)>, DecodeError> {
         loop {
             if self.entries.2 > 0 {
                 self.entries.2 -= 1;
@@ -426,11 +439,11 @@ impl Payload {
         }
     }
 
-    fn entry(&mut self) -> Result<(Step, Option<Entry>), DecodeError> {
+    fn entry(&mut self) -> Result<(Step, Option<Stored>), DecodeError> {
         let (tag, shard, _) = self.entries;
         let at = (BATCH_HEADER_BYTES + self.total - self.reader.left()) as u32;
         let (read, bytes) = decode_entry(self.owner, shard, &mut self.reader)?;
-        let (index, term) = (read.index, read.term);
+        let (index, term) = (read.entry.index, read.entry.term);
         let step = match tag {
             ENTRIES => Step::Entry { shard, index, term, at, bytes },
             _ => Step::Carried { shard, index, term, at, bytes },
@@ -464,12 +477,18 @@ impl Payload {
     }
 }
 
+/// An entry as the log has it.
+pub(super) struct Stored {
+    pub entry: Entry,
+    pub reference: Option<Reference>,
+}
+
 /// Reads one entry with its header; also says how many bytes it took.
 pub(super) fn decode_entry(
     owner: u64,
     shard: ShardId,
     reader: &mut Reader,
-) -> Result<(Entry, u32), DecodeError> {
+) -> Result<(Stored, u32), DecodeError> {
     let bytes = reader.u32()?;
     let stored = reader.u32()?;
     let raw = reader.raw(bytes as usize)?;
@@ -478,10 +497,11 @@ pub(super) fn decode_entry(
     }
     let mut inner = Reader::new(raw);
     let mut entry = Entry::decode(&mut inner)?;
+    let reference = (inner.left() > 0).then(|| Reference::decode(&mut inner)).transpose()?;
     inner.end()?;
     // A copy, so that one small entry does not keep a whole segment in memory.
     entry.data = owned(&entry.data);
-    Ok((entry, bytes + ENTRY_HEADER_BYTES as u32))
+    Ok((Stored { entry, reference }, bytes + ENTRY_HEADER_BYTES as u32))
 }
 
 fn owned(bytes: &Bytes) -> Bytes {

@@ -1,4 +1,4 @@
-//! The write-ahead log: the only thing synced on the write path.
+//! The write-ahead log: the only thing synced on the write path, besides the large batches of topics.
 //!
 //! # The problem
 //!
@@ -65,6 +65,7 @@
 //! The [`Wal`] is poisoned: every later call fails. What is on the disk is unknown until the log is
 //! opened again.
 
+mod bodies;
 mod format;
 pub mod queue;
 mod recover;
@@ -73,14 +74,15 @@ mod shards;
 mod tests;
 mod tickets;
 
+pub use bodies::{AwaitedBodies, Body};
 pub use tickets::{IoClass, Tickets};
 
 use crate::disk::{Disk, FileId, is_full};
 use base::codec::Reader;
 use base::{Bytes, Entry, HardState, Index, LogStart, ReplicaId, ShardId};
 use format::{
-    BATCH_HEADER_BYTES, Batch, SEGMENT_HEADER_BYTES, SegmentHeader, batch_bytes, entry_bytes,
-    record_bytes,
+    BATCH_HEADER_BYTES, Batch, SEGMENT_HEADER_BYTES, SegmentHeader, Stored, batch_bytes,
+    entry_bytes, record_bytes,
 };
 use shards::Shards;
 use std::collections::{BTreeMap, VecDeque};
@@ -104,7 +106,8 @@ pub struct WalOptions {
     pub spares: usize,
     /// Spares above this are deleted instead of kept; default 4.
     pub spares_max: usize,
-    /// Bytes that one call of [`Wal::maintain`] fills with zeros or copies at most; default 1 MiB.
+    /// Bytes that one call of [`Wal::maintain`] copies at most, and fills with zeros unless the
+    /// appends are faster; default 1 MiB.
     pub step_bytes: usize,
     /// Mixed into every checksum so that another directory's files are refused; the incarnation.
     pub owner: u64,
@@ -141,6 +144,16 @@ pub enum Record {
         /// The entries.
         entries: Vec<Entry>,
     },
+    /// Like [`Record::Entries`] with one entry, whose body is durable in a segment file. The log
+    /// stores only a reference to that; see [`AwaitedBodies`].
+    Placed {
+        /// The shard.
+        shard: ShardId,
+        /// The whole entry.
+        entry: Entry,
+        /// Where its body lies.
+        body: Body,
+    },
     /// Entries up to `start.index` are no longer needed: their effects are in the tables.
     LogStart {
         /// The shard.
@@ -171,6 +184,17 @@ pub enum Record {
     },
 }
 
+impl Record {
+    /// The entries that it adds.
+    pub fn entries(&self) -> &[Entry] {
+        match self {
+            Record::Entries { entries, .. } => entries,
+            Record::Placed { entry, .. } => std::slice::from_ref(entry),
+            _ => &[],
+        }
+    }
+}
+
 /// A point in the log: `offset` bytes into a segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
@@ -195,6 +219,10 @@ pub struct RecoveredShard {
     pub log_start: LogStart,
     /// All entries after `log_start.index`.
     pub entries: Vec<Entry>,
+    /// The last of them whose body is not in its segment file, and what was found there. The entries
+    /// up to this one may be incomplete. That is right only if the tables have their rows, since the
+    /// file may then have been deleted.
+    pub missing_body: Option<(Index, String)>,
     /// The replica and its metadata from the last [`Record::Replica`], if there was one.
     pub replica: Option<(ReplicaId, Bytes)>,
 }
@@ -382,9 +410,6 @@ struct Spare {
 /// Calls of [`Wal::maintain`] between two tries to make a spare on a full disk.
 const FULL_PAUSE: u32 = 16;
 
-/// Zeros that one call of [`Wal::maintain`] writes and syncs at most, while appends wait.
-const FILL_BYTES_MAX: usize = 256 << 10;
-
 /// A spare being filled with zeros.
 #[derive(Debug)]
 struct Filling {
@@ -415,6 +440,8 @@ pub struct Wal {
     poisoned: Option<String>,
     syncs: u64,
     written_bytes: u64,
+    /// How many of those there were when the spares were last looked after.
+    written_at_fill: u64,
 }
 
 impl fmt::Debug for Wal {
@@ -501,6 +528,7 @@ impl Wal {
 
     /// Entries of `shard` from `from` on and before `to`, read back from the disk; at least one if
     /// there is any, and no more than fit `bytes_max`. An index that the log does not hold ends it.
+    /// They lack the bodies that lie in segment files.
     pub fn entries(
         &mut self,
         shard: ShardId,
@@ -539,6 +567,11 @@ impl Wal {
     /// The size of a segment, which is the space that a blocked log needs to continue.
     pub fn segment_bytes(&self) -> u64 {
         self.options.segment_bytes
+    }
+
+    /// See [`Disk::piece_bytes`].
+    pub fn piece_bytes(&self) -> u64 {
+        self.disk.piece_bytes()
     }
 
     /// Statistics of the log.
@@ -599,7 +632,7 @@ impl Wal {
         if records.is_empty() {
             return Ok(());
         }
-        let entries = records.iter().any(|record| matches!(record, Record::Entries { .. }));
+        let entries = records.iter().any(|record| !record.entries().is_empty());
         let claim = if entries { claim } else { Claim::Marks };
         let batches = self.pack(records)?;
         self.make_room(&batches, claim)?;
@@ -796,6 +829,8 @@ impl Wal {
 
     /// Does a piece of work on the spares, if one is wanted and the disk has room.
     fn fill_spare(&mut self) -> Result<bool, WalError> {
+        let appended = self.written_bytes - self.written_at_fill;
+        self.written_at_fill = self.written_bytes;
         // Count down even if there are enough spares now, since an append may need another.
         if self.full_for > 0 {
             self.full_for -= 1;
@@ -804,7 +839,13 @@ impl Wal {
         if self.spares.len() >= self.options.spares.min(self.spares_max()).max(1) {
             return Ok(false);
         }
-        self.fill(self.options.step_bytes.min(FILL_BYTES_MAX) as u64)
+        // It must keep ahead of the appends, or one of them would have to wait for a whole segment.
+        self.fill(self.step_bytes().max(appended + appended / 4))
+    }
+
+    /// The bytes of one step of housekeeping, during which appends wait.
+    fn step_bytes(&self) -> u64 {
+        self.piece_bytes().min(self.options.step_bytes as u64)
     }
 
     /// Fills at most `bytes_max` of a spare with zeros; `false` if the disk is full.
@@ -868,7 +909,9 @@ impl Wal {
         if self.segments.len() <= soft {
             return Ok(false);
         }
-        let limit = self.options.step_bytes.min(self.payload_max() / 2).max(1);
+        // A few entries go in one step, since on a full disk only that frees their segment.
+        let limit = if few { self.options.step_bytes } else { self.step_bytes() as usize };
+        let limit = limit.min(self.payload_max() / 2).max(1);
         let mut bytes = 0;
         let mut chosen = Vec::new();
         for (shard, index, location) in self.shards.in_segment(oldest) {
@@ -928,11 +971,14 @@ impl Wal {
         let decoded =
             format::decode_entry(self.options.owner, shard, &mut Reader::new(raw.clone()));
         match decoded {
-            Ok((entry, _)) if entry.index == index && entry.term == location.term => {
+            Ok((Stored { entry, .. }, _))
+                if entry.index == index && entry.term == location.term =>
+            {
                 Ok((entry, raw))
             }
             other => {
-                let seen = other.map_or_else(|e| e.to_string(), |(e, _)| format!("{}", e.index));
+                let seen =
+                    other.map_or_else(|e| e.to_string(), |(it, _)| it.entry.index.to_string());
                 let error = WalError::Corrupt {
                     path: self.disk.describe(&Wal::segment_path(location.segment)),
                     offset: u64::from(location.offset),

@@ -26,8 +26,8 @@ pub fn follow(state: &mut State, record: &Record, mut after: impl FnMut(&State))
             log.entries.clear();
             log.log_start = start.clone();
         }
-        Record::Entries { shard, entries } => {
-            for entry in entries {
+        Record::Entries { shard, .. } | Record::Placed { shard, .. } => {
+            for entry in record.entries() {
                 let log = state.entry(*shard).or_default();
                 log.entries.retain(|old| old.index < entry.index);
                 log.entries.push(entry.clone());

@@ -4,9 +4,10 @@
 //! # Topics
 //!
 //! Producers write megabytes at a time, and a small write that shared their sync would wait for all
-//! of it. So topics have an [`IoClass`] of their own, which is written in slices. The two classes take
-//! turns, each with its own sync. Only a little of the topics' records joins the other class's sync,
-//! since that is faster for both than a second one.
+//! of it. So topics have an [`IoClass`] of their own, which is written in slices of at most the disk's
+//! [piece](crate::disk::Disk::piece_bytes). The two classes take turns, each with its own sync. Only a
+//! little of the topics' records joins the other class's sync, since that is faster for both than a
+//! second one.
 //!
 //! # A full disk
 //!
@@ -41,7 +42,7 @@ use std::time::Duration;
 const APPEND_BYTES: usize = 4 << 20;
 /// The usual size of a slice of the topics' class.
 const SLICE_BYTES: usize = 128 << 10;
-/// A larger backlog is written in about this many slices, so that topics keep up on a slow disk.
+/// A larger backlog is written in about this many slices, if the disk's pieces are that large.
 const SLICES: usize = 4;
 /// A backlog of up to this share of a slice needs no sync of its own.
 const LITTLE_SHARE: usize = 4;
@@ -95,7 +96,7 @@ impl WriteQueue {
             IoClass::Normal => (&mut self.waiting, APPEND_BYTES),
             IoClass::Topics => {
                 self.topics_bytes += cost(&records);
-                (&mut self.topics, self.slice_bytes)
+                (&mut self.topics, self.slice_bytes / LITTLE_SHARE)
             }
         };
         let pieces = parts(records, bytes_max).into_iter();
@@ -120,7 +121,7 @@ impl WriteQueue {
 
     /// Writes what belongs into the next sync, as far as there is room.
     pub fn write(&mut self, wal: &mut Wal, now: Mono) -> Result<Written, WalError> {
-        let (mut written, mut postponed) = (Written::default(), self.choose());
+        let (mut written, mut postponed) = (Written::default(), self.choose(wal));
         self.write_in_order(wal, now, &mut written)?;
         let is_blocked = !self.waiting.is_empty();
         self.waiting.append(&mut postponed);
@@ -136,14 +137,15 @@ impl WriteQueue {
     }
 
     /// Leaves the pieces of the next sync in `waiting`, and returns those that it has displaced.
-    fn choose(&mut self) -> VecDeque<Piece> {
+    fn choose(&mut self, wal: &Wal) -> VecDeque<Piece> {
         let is_topics_turn = std::mem::take(&mut self.is_topics_turn) || self.waiting.is_empty();
         let mut postponed = VecDeque::new();
         if self.retry_at.is_some() || self.topics_bytes <= self.slice_bytes / LITTLE_SHARE {
             self.admit_topics(usize::MAX);
         } else if is_topics_turn {
             postponed = std::mem::take(&mut self.waiting);
-            self.admit_topics((self.topics_bytes / SLICES).clamp(self.slice_bytes, APPEND_BYTES));
+            let slice_bytes = (self.topics_bytes / SLICES).max(self.slice_bytes);
+            self.admit_topics(slice_bytes.min(wal.piece_bytes() as usize));
         } else {
             self.is_topics_turn = true;
         }
@@ -276,8 +278,8 @@ fn overtakes(record: &Record, barriers: &mut BTreeMap<ShardId, Index>) -> bool {
             return barriers.get(shard).is_none_or(|barrier| start.index < *barrier);
         }
         Record::HardState { .. } => return false,
-        Record::Entries { shard, entries } => {
-            (shard, entries.first().map_or(Index(0), |entry| entry.index))
+        Record::Entries { shard, .. } | Record::Placed { shard, .. } => {
+            (shard, record.entries().first().map_or(Index(0), |entry| entry.index))
         }
         Record::Reset { shard, .. } | Record::Replica { shard, .. } | Record::Drop { shard } => {
             (shard, Index(0))
@@ -296,6 +298,7 @@ pub fn cost(records: &[Record]) -> usize {
 fn record_cost(record: &Record) -> usize {
     match record {
         Record::Entries { entries, .. } => entries.iter().map(Entry::cost).sum(),
+        Record::Placed { entry, body, .. } => entry.cost() - body.range.len(),
         _ => 64,
     }
 }
@@ -309,8 +312,7 @@ fn parts(records: Vec<Record>, bytes_max: usize) -> Vec<Vec<Record>> {
     let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0);
     for record in records.into_iter().flat_map(|record| split(record, bytes_max)) {
         let more = record_cost(&record);
-        if bytes + more > bytes_max && !part.is_empty() && matches!(record, Record::Entries { .. })
-        {
+        if bytes + more > bytes_max && !part.is_empty() && !record.entries().is_empty() {
             parts.push(std::mem::take(&mut part));
             bytes = 0;
         }

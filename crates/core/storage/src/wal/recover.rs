@@ -2,7 +2,7 @@
 
 use super::format::{
     self, BATCH_ALIGN, BATCH_HEADER_BYTES, Batch, BatchHeader, HeaderFault, SEGMENT_HEADER_BYTES,
-    SegmentHeader, Step, batch_bytes, payload_crc,
+    SegmentHeader, Step, Stored, batch_bytes, payload_crc,
 };
 use super::shards::Shards;
 use super::{
@@ -10,7 +10,8 @@ use super::{
     WalOptions, header,
 };
 use crate::disk::{Disk, FileId};
-use base::{Bytes, Entry, ShardId};
+use crate::segments::SEGMENTS_DIRECTORY;
+use base::{Bytes, ShardId};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
@@ -141,7 +142,7 @@ struct Recovery {
     disk: Box<dyn Disk>,
     options: WalOptions,
     shards: Shards,
-    content: BTreeMap<ShardId, BTreeMap<u64, Entry>>,
+    content: BTreeMap<ShardId, BTreeMap<u64, Stored>>,
     spares: Vec<Spare>,
     spare_names: u64,
     torn: Option<Position>,
@@ -183,7 +184,7 @@ pub(super) fn open(disk: Box<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
     recovery.whole()?;
     recovery.keep(&newest)?;
     let head = Position { segment: newest.number, offset: newest.end };
-    let recovered = recovery.recovered();
+    let recovered = recovery.recovered()?;
     let wal = Wal {
         disk: recovery.disk,
         options: recovery.options,
@@ -200,6 +201,7 @@ pub(super) fn open(disk: Box<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
         poisoned: None,
         syncs: 0,
         written_bytes: 0,
+        written_at_fill: 0,
     };
     Ok((wal, recovered))
 }
@@ -423,7 +425,7 @@ impl Recovery {
     }
 
     /// Keeps an entry's content, or drops what a record made useless.
-    fn keep_content(&mut self, step: &Step, entry: Option<Entry>) {
+    fn keep_content(&mut self, step: &Step, entry: Option<Stored>) {
         match step {
             Step::Entry { shard, index, .. } | Step::Carried { shard, index, .. } => {
                 let entry = entry.expect("an entry has content");
@@ -510,22 +512,33 @@ impl Recovery {
         })
     }
 
-    fn recovered(&mut self) -> Recovered {
+    fn recovered(&mut self) -> Result<Recovered, WalError> {
         let mut shards = BTreeMap::new();
         for (shard, log) in &self.shards.shards {
             let mut content = self.content.remove(shard).unwrap_or_default();
             let first = log.start.index.0 + 1;
-            let entries = (first..=log.last().0)
-                .map(|index| content.remove(&index).expect("a located entry was read"))
-                .collect();
+            let (mut entries, mut missing_body) = (Vec::new(), None);
+            for index in first..=log.last().0 {
+                let Stored { mut entry, reference } =
+                    content.remove(&index).expect("a located entry was read");
+                if let Some(reference) = reference {
+                    let joined = reference.join(&mut *self.disk, *shard, &entry.data);
+                    match self.io("reading a batch in", SEGMENTS_DIRECTORY, joined)? {
+                        Ok(data) => entry.data = data,
+                        Err(seen) => missing_body = Some((entry.index, seen)),
+                    }
+                }
+                entries.push(entry);
+            }
             let recovered = RecoveredShard {
                 hard_state: log.hard_state,
                 log_start: log.start.clone(),
                 entries,
+                missing_body,
                 replica: log.replica.clone(),
             };
             shards.insert(*shard, recovered);
         }
-        Recovered { shards, torn: self.torn }
+        Ok(Recovered { shards, torn: self.torn })
     }
 }

@@ -122,7 +122,9 @@ impl Shards {
                 self.cut_from(*shard, Index(0));
                 self.shards.remove(shard);
             }
-            Record::Entries { .. } => unreachable!("entries come one by one"),
+            Record::Entries { .. } | Record::Placed { .. } => {
+                unreachable!("entries come one by one")
+            }
         }
         Ok(())
     }

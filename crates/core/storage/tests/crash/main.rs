@@ -8,6 +8,7 @@
 //! was never written, and no crash is taken for damage.
 //!
 //! - [`log`]: the log alone, on a disk in memory.
+//! - [`bodies`]: the log and the segment files that have the bodies of its large entries.
 //! - [`checker`]: log, memtables and tables together, kept by the [`store`] as a node does; the tables are the model in memory, or
 //!   `lsm-tree`, whose system calls [`record`] notes and whose images are real files.
 //! - [`format`]: making a data directory.
@@ -26,6 +27,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, clippy::print_stdout)]
 #![allow(missing_docs)]
 
+mod bodies;
 mod broken;
 mod campaign;
 mod checker;
@@ -54,6 +56,14 @@ fn every_crash_of_the_log_is_recovered_from() {
     let tally = log::campaign(share(60)).unwrap_or_else(|why| panic!("{why}"));
     println!("the log: {tally}");
     assert!(tally.torn > 100 && tally.second > 100, "{tally}");
+}
+
+#[test]
+fn no_crash_leaves_a_reference_in_the_log_without_its_body() {
+    let tally = bodies::campaign(share(30), false).unwrap_or_else(|why| panic!("{why}"));
+    println!("large batches: {tally}");
+    let found = bodies::campaign(share(30), true).expect_err("the hasty references are found");
+    assert!(found.contains("lacks its body"), "{found}");
 }
 
 #[test]

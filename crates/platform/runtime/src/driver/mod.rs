@@ -379,7 +379,6 @@ impl Shared {
         if busy {
             core.step(now, due);
             let (began, mut node) = (Instant::now(), core.node.lock());
-            node.set_slow_syncs(self.world.metrics.log_is_slow.get() > 0);
             node.turn(now, &mut core.effects);
             core.turn_took = began.elapsed().min(pace::PEERS_MAX);
             core.turn_timer.over(Part::Node);

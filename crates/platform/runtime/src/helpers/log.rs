@@ -126,7 +126,6 @@ impl Log<'_> {
             let took = started.elapsed();
             self.post.metrics.log_sync.observe(took);
             pause = self.syncs.note(took, bytes);
-            self.post.metrics.log_is_slow.set(self.syncs.is_slow().into());
         }
         for ticket in written.into_iter().flatten() {
             self.post.report(Report::Logged(ticket));

@@ -30,8 +30,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use storage::disk::Disk;
 use storage::engine::{FlushJob, FrozenMemtable};
+use storage::segments::{Owner, Place};
 use storage::tables::{Retention, Tables};
-use storage::wal::{IoClass, Record, Tickets, Wal};
+use storage::wal::{AwaitedBodies, IoClass, Record, Tickets, Wal};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// What a helper thread tells the node's thread.
@@ -39,6 +40,8 @@ use tokio::sync::mpsc::UnboundedSender;
 pub(crate) enum Report {
     /// This ticket's class is durable up to it.
     Logged(u64),
+    /// The body of a large batch is durable.
+    Stored(Owner, Place),
     /// How much room the log has.
     LogRoom(Room),
     /// How much room the tables have.
@@ -124,6 +127,7 @@ pub(crate) struct Helpers {
     upkeep: mpsc::Sender<upkeep::Job>,
     segments: segments::Queues,
     tickets: Tickets,
+    bodies: AwaitedBodies,
     /// Flushes that wait until a ticket is durable.
     waiting: VecDeque<(u64, FlushJob)>,
     /// Bytes without which a blocked log can't go on.
@@ -165,6 +169,7 @@ impl Helpers {
             upkeep,
             segments,
             tickets: Tickets::default(),
+            bodies: AwaitedBodies::default(),
             waiting: VecDeque::new(),
             segment_bytes,
             log_room: Room::Ample,
@@ -184,14 +189,28 @@ impl Helpers {
 
     pub(crate) fn log(&mut self, class: IoClass, ticket: u64, records: Vec<Record>) {
         self.tickets.add(class, ticket, ());
-        let _ = self.log.send(log::Job { class, ticket, records });
+        match class {
+            IoClass::Normal => drop(self.log.send(log::Job { class, ticket, records })),
+            IoClass::Topics => {
+                self.bodies.hold(ticket, records);
+                self.log_topics();
+            }
+        }
+    }
+
+    /// Sends on the records of topics that wait for no body any more.
+    fn log_topics(&mut self) {
+        while let Some((ticket, records)) = self.bodies.release(self.segments_full) {
+            let _ = self.log.send(log::Job { class: IoClass::Topics, ticket, records });
+        }
     }
 
     pub(crate) fn fetch(&self, id: FetchId, fetch: Fetch) {
         let _ = self.fetch.send((id, fetch));
     }
 
-    pub(crate) fn segments(&self, job: storage::segments::Job) {
+    pub(crate) fn segments(&mut self, job: storage::segments::Job) {
+        self.bodies.note_job(&job);
         self.segments.send(job);
     }
 
@@ -226,7 +245,14 @@ impl Helpers {
             }
             Report::LogRoom(room) => self.log_has(room),
             Report::TablesRoom(room) => self.tables_room = room,
-            Report::SegmentsFull(full) => self.segments_full = full,
+            Report::Stored(owner, place) => {
+                self.bodies.note_stored(owner, place);
+                self.log_topics();
+            }
+            Report::SegmentsFull(full) => {
+                self.segments_full = full;
+                self.log_topics();
+            }
             Report::Input(input) => return Ok(Some(input)),
             Report::Fatal(text) => return Err(text),
         }

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::disk::Disk;
-use storage::segments::{Done, Job, Segments};
+use storage::segments::{Done, Job, Removal, Segments};
 
 /// They mostly wait for the disk, so their number does not depend on the cores.
 const THREADS: usize = 4;
@@ -56,8 +56,9 @@ impl Queues {
     pub(super) fn send(&self, job: Job) {
         match job {
             Job::Write((shard, _), ..)
-            | Job::Remove((shard, _), _)
-            | Job::Retain((shard, _), ..)
+            | Job::WriteBody((shard, _), ..)
+            | Job::WriteHeader((shard, _), ..)
+            | Job::Remove(Removal { owner: (shard, _), .. })
             | Job::Read(_, (shard, _), _) => drop(self.0[thread_of(shard)].send(job)),
             Job::RetainOwners(owners) => self.send_to_all(|| Job::RetainOwners(owners.clone())),
             Job::Sync(number) => self.send_to_all(|| Job::Sync(number)),
@@ -98,7 +99,8 @@ fn fault(error: io::Error) -> String {
     format!("segment files: {error}")
 }
 
-/// Serves jobs until the node is gone. What is not synced by then is in the log.
+/// Serves jobs until the node is gone. What is not synced by then is in the log, or was
+/// promised to nobody.
 fn run(
     index: usize,
     mut segments: Segments,
@@ -108,11 +110,12 @@ fn run(
 ) -> io::Result<()> {
     let tell = |done: Done| match done {
         Done::Synced(number) => locked(progress).note_synced(index, number, post),
+        Done::Stored(owner, place) => post.report(Report::Stored(owner, place)),
         Done::Read(..) => post.report(Report::Input(Input::Segments(done))),
     };
     let mut was_full = false;
     loop {
-        let first = match (segments.is_syncing(), segments.is_full()) {
+        let first = match (segments.is_busy(), segments.is_full()) {
             (true, _) => jobs.recv_timeout(Duration::ZERO),
             (false, true) => jobs.recv_timeout(RETRY),
             (false, false) => jobs.recv().map_err(RecvTimeoutError::from),

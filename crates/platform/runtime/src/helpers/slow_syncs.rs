@@ -19,7 +19,7 @@ pub(super) struct SlowSyncs {
 }
 
 impl SlowSyncs {
-    pub fn is_slow(&self) -> bool {
+    fn is_slow(&self) -> bool {
         self.in_a_row >= SLOW.0
     }
 

@@ -259,7 +259,8 @@ impl Applier {
                 return Err(missing);
             }
         };
-        if ours.is_some() {
+        if let Some(ours) = &ours {
+            writer.window.note_commit(cx.core.now.mono.since(ours.since));
             loaded.events = cx.core.events;
         }
         let count = commands.len() as u64;

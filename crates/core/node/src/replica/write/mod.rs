@@ -9,7 +9,7 @@
 //! | `draft`, `upload` | the next entry, and one that is logged in parts |
 //! | `executor`, `compute`, `group`, `sweep` | commands that the leader executes before it logs their changes |
 //! | `evict` | writes to caches that are full, and the keys that an eviction must spare |
-//! | `in_flight` | the proposed entries, until their clients are answered |
+//! | `in_flight`, `window` | the proposed entries until their clients are answered, and how many there may be |
 
 mod compute;
 mod deferred;
@@ -23,7 +23,9 @@ pub mod paced;
 mod queue;
 mod sweep;
 mod upload;
+mod window;
 
+use super::bodies;
 use super::context::Context;
 use super::data::Data;
 use super::member::{Member, not_done};
@@ -37,13 +39,9 @@ use in_flight::InFlight;
 use queue::{Halt, Queue};
 use state::Command;
 use std::time::Duration;
+use topic_log::Places;
 use upload::Upload;
-
-/// Entries of ours under way from which on a few more commands wait. With two, one is on its way to
-/// the disks while answers to the other leave and new requests come.
-const ENTRIES_AHEAD: usize = 2;
-/// The same on a slow disk. A command that waits there misses the next sync, and takes three.
-const ENTRIES_AHEAD_OF_SLOW_DISK: usize = 32;
+use window::Window;
 
 /// When a log that had no room may have some.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -52,6 +50,8 @@ const AGAIN: Duration = Duration::from_millis(50);
 pub(super) struct Writer {
     pub queue: Queue,
     pub in_flight: InFlight,
+    pub window: Window,
+    pub places: Places,
     executor: Executor,
     /// While an entry is logged in parts, nothing else enters the log.
     upload: Option<Upload>,
@@ -85,8 +85,7 @@ impl Writer {
 
     /// Whether commands should wait for more, since they would fill no entry and others come first.
     fn gathers(&self, member: &Member, core: &Core) -> bool {
-        let ahead = if core.has_slow_syncs { ENTRIES_AHEAD_OF_SLOW_DISK } else { ENTRIES_AHEAD };
-        (self.is_in_rotation || self.in_flight.pending.len() >= ahead)
+        (self.is_in_rotation || self.in_flight.pending.len() >= self.window.entries())
             && self.queue.ready.len() < core.options.entry_commands_max
             && self.queue.bytes < core.options.entry_bytes_max
             && member.raft.takes_proposals()
@@ -133,7 +132,7 @@ impl Writer {
             let count = self.queue.ready.len().min(cx.core.options.entry_commands_max);
             self.queue.warm(cx, count);
             let mut draft = Draft::with_capacity(count);
-            let Writer { queue, in_flight, executor, .. } = self;
+            let Writer { queue, in_flight, executor, places, .. } = self;
             fill(
                 cx,
                 &mut Drafting {
@@ -143,6 +142,7 @@ impl Writer {
                     in_flight,
                     budget: &mut budget,
                 },
+                places,
             );
             if !draft.commands.is_empty() {
                 self.append(cx, draft);
@@ -302,7 +302,7 @@ impl Writer {
 }
 
 /// Moves commands from the queue to the draft, until it is full or one of them has to wait.
-fn fill(cx: &mut Context, on: &mut Drafting) {
+fn fill(cx: &mut Context, on: &mut Drafting, places: &mut Places) {
     loop {
         on.queue.wake_next();
         let takes = |next: &Proposal| on.draft.takes(&next.command, &cx.core.options);
@@ -334,8 +334,16 @@ fn fill(cx: &mut Context, on: &mut Drafting) {
                 cx.core.reply(next.origin, Err(Failure::NotDone(NotDone::Moved)));
             }
             _ if next.command.is_computed() => compute::compute(cx, on, next),
-            command => {
+            mut command => {
                 on.queue.wake_by_command(&command);
+                if let Some(bytes) = bodies::bytes_to_place(cx.core, &command)
+                    && let (Command::Log(place, _), Some(partition)) =
+                        (&mut command, cx.data.partition())
+                    && cx.member.raft.takes_proposals()
+                {
+                    *place = places.take(cx.member.raft.term(), partition, bytes);
+                    on.draft.closed = true;
+                }
                 on.draft.push(next.origin, command);
             }
         }

@@ -11,6 +11,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use volume::Volume;
 
 /// The file's name, among those of the tables.
 const NAME: &str = "reserve";
@@ -46,18 +47,22 @@ impl Reserve {
     }
 
     pub fn resize(&mut self, to: u64) -> Result<(), TablesError> {
-        let from = self.bytes;
+        let (from, volume) = (self.bytes, Volume::of(&self.path));
+        // Some file systems allocate and free blocks only at a sync.
         let resized = self.file().and_then(|file| {
-            match to.checked_sub(from) {
-                Some(more) => {
-                    let (mut random, mut bytes) = (Random::new(from), vec![0; more as usize]);
-                    bytes.as_chunks_mut().0.fill_with(|| random.u64().to_le_bytes());
-                    file.write_all_at(&bytes, from)?;
-                }
-                None => file.set_len(to)?,
+            if to <= from {
+                return file.set_len(to).and_then(|()| file.sync_all());
             }
-            // Some file systems allocate and free blocks only at a sync.
-            file.sync_all()
+            let (mut random, mut at) = (Random::new(from), from);
+            while at < to {
+                let length = volume.piece_bytes().min(to - at);
+                let mut piece = vec![0; length as usize];
+                piece.as_chunks_mut().0.fill_with(|| random.u64().to_le_bytes());
+                file.write_all_at(&piece, at)?;
+                volume.sync_bulk(length, || file.sync_all())?;
+                at += length;
+            }
+            Ok(())
         });
         self.bytes = match &resized {
             Ok(()) => to,

@@ -18,21 +18,23 @@ use lsm_tree::{
     ValueType,
 };
 use std::fs;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, Read};
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use volume::Volume;
 use xxhash_rust::xxh3::Xxh3;
 
-/// A file is synced after every this many bytes while it is written. Otherwise the disk would get
-/// tens of MiB at once, and every sync of the write-ahead log would wait behind them.
-const SYNC_BYTES: u64 = 1 << 20;
+/// A file's size is looked at whenever it has got so many bytes of rows. The library's writer holds
+/// back twice as many.
+const LOOK_BYTES: u64 = 32 << 10;
 /// The library can share a cache between several trees. Ours has its own.
 const TREE: u64 = 0;
 
 /// The folder of the table files, with the caches of their blocks and their descriptors.
 pub(super) struct TableFiles {
     folder: PathBuf,
+    volume: Arc<Volume>,
     cache: Arc<Cache>,
     descriptors: Arc<DescriptorTable>,
     compression: CompressionType,
@@ -41,6 +43,7 @@ pub(super) struct TableFiles {
 impl TableFiles {
     pub fn new(folder: PathBuf, options: &TablesOptions) -> TableFiles {
         TableFiles {
+            volume: Volume::of(&folder),
             folder,
             cache: Arc::new(Cache::with_capacity_bytes(options.cache_bytes)),
             descriptors: Arc::new(DescriptorTable::new(options.open_files_max)),
@@ -87,7 +90,8 @@ impl TableFiles {
         // would then load it again.
         let writer = writer.use_partitioned_index().use_partitioned_filter();
         let writer = writer.use_data_block_compression(self.compression);
-        Ok(Box::new(Writing { files: self, path, id, writer, file, unsynced_bytes: 0 }))
+        let piece = Piece { file, start: 0, bytes_max: self.volume.piece_bytes(), row_bytes: 0 };
+        Ok(Box::new(Writing { files: self, path, id, writer, piece }))
     }
 
     pub fn remove(&self, id: u64) {
@@ -106,29 +110,52 @@ struct Writing<'a> {
     path: PathBuf,
     id: u64,
     writer: Writer,
-    /// A second descriptor of the writer's file, for syncs, since the writer does not expose its
-    /// own.
+    piece: Piece,
+}
+
+/// The end of a file that is being written, which is not synced yet.
+struct Piece {
+    /// A second descriptor of the writer's file, since the writer does not expose its own.
     file: fs::File,
-    unsynced_bytes: u64,
+    start: u64,
+    bytes_max: u64,
+    /// What was given to the writer since the file's size was looked at.
+    row_bytes: u64,
+}
+
+impl Piece {
+    /// Syncs the piece if it could otherwise exceed its size. Rows may be compressed, so only the
+    /// file's size tells.
+    fn sync_if_full(&mut self, volume: &Volume) -> io::Result<()> {
+        if self.row_bytes < LOOK_BYTES {
+            return Ok(());
+        }
+        self.row_bytes = 0;
+        let bytes = self.file.metadata()?.len() - self.start;
+        if bytes > 0 && bytes + LOOK_BYTES >= self.bytes_max {
+            volume.sync_bulk(bytes, || self.file.sync_data())?;
+            (self.start, self.bytes_max) = (self.start + bytes, volume.piece_bytes());
+        }
+        Ok(())
+    }
 }
 
 impl FileWriter for Writing<'_> {
     fn write(&mut self, row: Row) -> Result<(), TablesError> {
-        self.unsynced_bytes += row.bytes();
+        self.piece.row_bytes += row.bytes();
         let kind = if row.value.is_some() { ValueType::Value } else { ValueType::Tombstone };
         let (key, value) = (Slice::from(row.key), Slice::from(row.value.unwrap_or_default()));
-        let mut written =
-            self.writer.write(InternalValue::from_components(key, value, row.sequence, kind));
-        if self.unsynced_bytes >= SYNC_BYTES {
-            self.unsynced_bytes = 0;
-            written = written.and_then(|()| Ok(self.file.sync_data()?));
-        }
-        written.map_err(|error| unwritten(&self.path, error))
+        (self.writer.write(InternalValue::from_components(key, value, row.sequence, kind)))
+            .and_then(|()| Ok(self.piece.sync_if_full(&self.files.volume)?))
+            .map_err(|error| unwritten(&self.path, error))
     }
 
     fn finish(self: Box<Self>) -> Result<File, TablesError> {
-        let Writing { files, path, id, writer, .. } = *self;
+        let Writing { files, path, id, writer, piece } = *self;
+        // The library writes the index and the filter now, and syncs them with the last rows.
+        let turn = files.volume.wait_for_turn(piece.bytes_max);
         let finished = writer.finish().map_err(|error| unwritten(&path, error))?;
+        drop(turn);
         let (_, checksum) = finished.expect("a file has a row");
         files.open(Listed { id, checksum: checksum.into_u128(), sequence: 0 })
     }
@@ -209,12 +236,17 @@ fn row(item: InternalValue) -> Row {
 
 fn verify(path: &Path, expected: u128) -> Result<(), TablesError> {
     let hash = || {
-        let mut file = BufReader::with_capacity(1 << 20, fs::File::open(path)?);
-        let mut hasher = Xxh3::new();
-        while let read @ [_, ..] = file.fill_buf()? {
-            hasher.update(read);
-            let length = read.len();
-            file.consume(length);
+        let (file, volume) = (fs::File::open(path)?, Volume::of(path));
+        let (mut hasher, mut piece) = (Xxh3::new(), Vec::new());
+        loop {
+            let bytes = volume.piece_bytes();
+            let turn = volume.wait_for_turn(bytes);
+            if (&file).take(bytes).read_to_end(&mut piece)? == 0 {
+                break;
+            }
+            drop(turn);
+            hasher.update(&piece);
+            piece.clear();
         }
         Ok(hasher.digest128())
     };

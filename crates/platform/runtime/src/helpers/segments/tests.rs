@@ -208,9 +208,9 @@ fn real_files_see_writes_reads_and_deletions_in_their_order() {
     (0..35).for_each(|offset| owners().into_iter().for_each(|owner| bench.write(owner, offset)));
     for owner in owners() {
         assert!((0..35).all(|offset| bench.has(owner, offset)) && !bench.has(owner, 35));
-        bench.queues.send(Job::Remove(owner, 0));
+        bench.queues.send(Job::Remove(Removal::of(owner, 0..1)));
         bench.write(owner, 1);
-        bench.queues.send(Job::Retain(owner, 2, [0, 2].into()));
+        bench.queues.send(Job::Remove(Removal { owner, segments: 0..3, kept: [0, 2].into() }));
         let found = [0, 1, 10, 20, 30].map(|offset| bench.has(owner, offset));
         assert_eq!(found, [false, true, false, true, true]);
     }
@@ -235,7 +235,7 @@ fn the_disk_is_full_and_no_sync_ends_while_any_thread_has_writes_waiting() {
     bench.queues.send(Job::Sync(1));
     // After this many jobs, a thread has noted whether it is full.
     assert!((0..JOBS_IN_A_ROW + 2).all(|_| bench.has(second, 0)));
-    bench.queues.send(Job::Remove(first, 0));
+    bench.queues.send(Job::Remove(Removal::of(first, 0..1)));
     assert!((0..JOBS_IN_A_ROW + 2).all(|_| !bench.has(first, 0)));
     disk.set_capacity(None);
     assert!(matches!(bench.report(), Report::SegmentsFull(false)));
