@@ -1,5 +1,6 @@
 //! Who leads: cheap to change, and felt at once.
 
+use super::pins::Pins;
 use super::projection::Projection;
 use super::{Limits, Move, Planned, Why};
 use base::time::Mono;
@@ -9,6 +10,7 @@ use std::cmp::Reverse;
 pub(super) fn even(
     projection: &mut Projection,
     limits: &Limits,
+    pins: &Pins,
     now: Mono,
     plan: &mut Vec<Planned>,
 ) {
@@ -20,7 +22,7 @@ pub(super) fn even(
     }
     let mut givers: Vec<usize> = hosts.filter(much).collect();
     givers.sort_by_key(|host| Reverse((leaving(*host), projection.leads.held(*host))));
-    let led = led(projection, limits, now);
+    let led = led(projection, limits, pins, now);
     let before = plan.len();
     for giver in &givers {
         for (Reverse(load), place) in &led[*giver] {
@@ -39,7 +41,12 @@ pub(super) fn even(
 }
 
 /// Of each machine that leads too much the shards that may go, those with the largest load first.
-fn led(projection: &Projection, limits: &Limits, now: Mono) -> Vec<Vec<(Reverse<u64>, usize)>> {
+fn led(
+    projection: &Projection,
+    limits: &Limits,
+    pins: &Pins,
+    now: Mono,
+) -> Vec<Vec<(Reverse<u64>, usize)>> {
     let mut led = vec![Vec::new(); projection.hosts.len()];
     for (place, shard) in projection.shards.iter().enumerate().filter(|(_, shard)| !shard.busy) {
         let Some(leader) = shard.leader.filter(|leader| projection.leads.excess(*leader) > 0)
@@ -50,7 +57,7 @@ fn led(projection: &Projection, limits: &Limits, now: Mono) -> Vec<Vec<(Reverse<
             |host: &usize| projection.leads.is_off(*host) && projection.leads.lack(*host) > 0;
         let helps = projection.leads.is_off(leader) || projection.replicas(place).iter().any(lacks);
         let rested = || shard.info.moved_at.is_none_or(|at| now >= at + limits.rest);
-        if projection.hosts[leader].leaving || helps && rested() {
+        if projection.hosts[leader].leaving || helps && rested() && !pins.contains(shard.id) {
             led[leader].push((Reverse(shard.load), place));
         }
     }

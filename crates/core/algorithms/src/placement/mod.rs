@@ -27,11 +27,14 @@
 //! leaves the two machines clearly closer to each other than before. That lessens the distance, too, so it ends. A
 //! small shard may go back where a large one left; a difference of one shard rests.
 //!
+//! A leadership that someone else brings back after such a step stays where it is (`pins`).
+//!
 //! `underpin rebalance --simulate` shows what it does to a thousand machines.
 
 mod bytes;
 mod leads;
 pub mod load;
+mod pins;
 mod planner;
 mod projection;
 mod repair;

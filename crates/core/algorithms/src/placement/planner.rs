@@ -1,5 +1,6 @@
 //! The planner: what it may do at a time, and what it remembers between two rounds.
 
+use super::pins::Pins;
 use super::projection::Projection;
 use super::{Move, Planned, View, bytes, leads, repair};
 use base::ShardId;
@@ -52,28 +53,31 @@ pub struct Planner {
     options: Options,
     /// Steps that count as done though the view does not show them, and until when.
     ordered: BTreeMap<ShardId, (Move, Mono)>,
+    pins: Pins,
 }
 
 impl Planner {
     /// One that has ordered nothing yet. It adopts what a view says to be under way, so a new controller needs only
     /// to hear of every node once before it plans.
     pub fn new(options: Options) -> Planner {
-        Planner { options, ordered: BTreeMap::new() }
+        Planner { options, ordered: BTreeMap::new(), pins: Pins::default() }
     }
 
     /// What to do next. Whoever asks carries all of it out.
     pub fn plan(&mut self, view: &View, random: &mut Random) -> Vec<Planned> {
         self.recall(view);
+        self.pins.observe(view);
         let mut projection = Projection::new(view, &self.options);
         self.ordered.values().for_each(|(step, _)| projection.order(step));
         let mut plan = Vec::new();
         let waiting = repair::repair(&mut projection, &self.options, &mut plan);
-        leads::even(&mut projection, &self.options.leads, view.now, &mut plan);
+        leads::even(&mut projection, &self.options.leads, &self.pins, view.now, &mut plan);
         // Replicas that wait for their turn will fill the emptiest machines.
         if !waiting {
             bytes::even(&mut projection, &self.options, view.now, random, &mut plan);
         }
         self.remember(plan.iter().map(|planned| &planned.step), view.now);
+        plan.iter().for_each(|planned| self.pins.note(planned.step, view.now));
         plan
     }
 

@@ -340,3 +340,50 @@ fn a_silent_replica_is_the_first_to_be_dropped() {
     let step = Move::Copy { shard: ShardId(1), from: Some(NodeId(2)), to: None };
     assert_eq!(cluster.plan()[0].step, step);
 }
+
+/// The first machine leads all six shards, until the planner moves four. Three of those return.
+fn cluster_with_returned_leaders(meanwhile: fn(&mut Cluster)) -> Cluster {
+    let mut cluster = Cluster::new("abc", &["123"; 6]);
+    cluster.settle();
+    assert_eq!(cluster.counts().1, [2, 2, 2]);
+    meanwhile(&mut cluster);
+    let moved = cluster.shard_infos.values_mut().filter(|info| info.leader != Some(NodeId(1)));
+    moved.take(3).for_each(|info| (info.leader, info.moved_at) = (Some(NodeId(1)), None));
+    cluster
+}
+
+#[test]
+fn leaders_that_are_brought_back_stay_for_half_an_hour_and_others_move_instead() {
+    let mut cluster = cluster_with_returned_leaders(|_| {});
+    for planned in cluster.plan() {
+        cluster.carry_out(planned.step);
+    }
+    assert_eq!(cluster.counts().1[0], 3);
+    assert_eq!(cluster.settle(), [""; 0]);
+    cluster.settle();
+    assert_eq!(cluster.counts().1, [2, 2, 2]);
+}
+
+#[test]
+fn leaders_that_return_after_a_failure_are_spread_again() {
+    let mut cluster = cluster_with_returned_leaders(|cluster| {
+        for takes in [false, true] {
+            (cluster.machine(2).takes, cluster.machine(3).takes) = (takes, takes);
+            cluster.plan();
+        }
+    });
+    for planned in cluster.plan() {
+        cluster.carry_out(planned.step);
+    }
+    assert_eq!(cluster.counts().1, [2, 2, 2]);
+}
+
+#[test]
+fn a_leader_that_was_brought_back_still_leaves_a_drained_machine() {
+    let mut cluster = cluster_with_returned_leaders(|_| {});
+    cluster.leave(1);
+    for planned in cluster.plan() {
+        cluster.carry_out(planned.step);
+    }
+    assert_eq!(cluster.counts().1[0], 0);
+}
