@@ -8,12 +8,14 @@
 //! | --- | --- |
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
 //! | `drops` | whether the last shard of a dropped range is worth a split |
+//! | `leaders` | the transfer of a shard's leadership |
 //! | `logs` | the creation of logs, appends and reads |
 //! | `reads` | keys, ranges with their shards and sizes, watches and the cluster's time |
 //! | `writes` | commits, compare-and-set, counters and the emptying of shards |
 
 mod buckets;
 mod drops;
+mod leaders;
 mod logs;
 mod reads;
 mod writes;
@@ -152,6 +154,16 @@ impl Backend for Link {
         timeout: Duration,
     ) -> Later<Result<Vec<Shard>, Error>> {
         self.later(|link| reads::shards(link, bucket, keys, timeout))
+    }
+
+    fn move_leader(
+        &self,
+        bucket: Bucket,
+        key: Bytes,
+        node: u64,
+        timeout: Duration,
+    ) -> Later<Result<(), Error>> {
+        self.later(|link| leaders::transfer(link, bucket, key, node, timeout))
     }
 
     fn sizes(

@@ -50,6 +50,17 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Ok(vec![Shard { keys, leader: None, bytes: 0 }]) })
     }
 
+    /// See [`Database::move_leader`](super::Database::move_leader).
+    fn move_leader(
+        &self,
+        _bucket: Bucket,
+        _key: Bytes,
+        _node: u64,
+        _timeout: Duration,
+    ) -> Later<Result<(), Error>> {
+        Box::pin(async { Err(Error::Refused("this store has no leaders".into())) })
+    }
+
     /// See [`Database::sizes`](super::Database::sizes). This default reads all the keys.
     fn sizes(
         &self,

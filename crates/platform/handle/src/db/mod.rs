@@ -267,6 +267,21 @@ impl Database {
         })
     }
 
+    /// Asks once that a [node](crate::peers::Node::id) lead the shard with a key of an ordered bucket.
+    /// That node needs a voting replica that is up to date. The shard's writes pause for about two
+    /// commits, and [`Database::shards`] shows the result.
+    ///
+    /// The controller may move the leader away once, to even out the load. If it is then brought back,
+    /// the controller leaves it there for half an hour.
+    pub async fn move_leader(
+        &self,
+        bucket: &Bucket,
+        key: impl Word,
+        node: u64,
+    ) -> Result<(), Error> {
+        self.backend.move_leader(bucket.clone(), key.into_bytes(), node, self.timeout).await
+    }
+
     /// The bytes that one replica stores for each of these ranges, before compression: keys, values and
     /// 35 bytes for each key. A size of up to 64 KiB is exact. Larger ones are estimates from the
     /// metadata of the tables' files, so the cost does not grow with the data.
