@@ -29,6 +29,9 @@ pub struct Options {
     /// Times the square of its chunks, this is how many batches can commit while a large transaction
     /// is applied. Further ones wait for it. Default 4,096.
     pub timestamps_ahead: u64,
+    /// One batch may be in flight for each such time that a write takes. Default 0.5 ms: a write costs
+    /// each replica about 0.1 ms of processor time, and a commit waits for half of this on average.
+    pub batch_spacing: Duration,
     /// How long entries stay in the change feed. Default 7 days.
     pub feed_retention: Duration,
     /// The memory for values that have been read by key. Default 64 MiB.
@@ -63,6 +66,7 @@ impl Default for Options {
             step_bytes: 512 << 10,
             step_rows: 8_192,
             timestamps_ahead: 4_096,
+            batch_spacing: Duration::from_micros(500),
             feed_retention: Duration::from_secs(7 * 86_400),
             cache_bytes: 64 << 20,
             range_cache_bytes: 64 << 20,

@@ -22,6 +22,7 @@
 //! | `w` slot, `f`, timestamp | its redo record: the rows that the shards get later |
 //! | `w` slot, `g`, timestamp | its [`Traces`](crate::layout::slots::Traces), if release 0.2 wrote it |
 //! | `w` slot, `h` | the last batch of the [`Slot`](crate::layout::slots::Slot) |
+//! | `w` slot, `i` | present while the slot's [gate](crate::layout::slots::gate_key) is closed |
 //! | `x` timestamp, index | a range to destroy |
 
 pub mod batch;

@@ -12,7 +12,7 @@
 
 use crate::layout::batch::Batch;
 use crate::layout::feed::runs::{Part, Run};
-use crate::layout::{self, BATCHES, Decoded, Head, HolderId, SLOT, fields};
+use crate::layout::{self, BATCHES, Decoded, Head, HolderId, MESSAGES, SLOT, fields};
 use crate::{Committed, KeyRange, Snapshot};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -26,6 +26,7 @@ const EVENTS: u8 = b'e';
 const REDO: u8 = b'f';
 const TRACES: u8 = b'g';
 const LAST: u8 = b'h';
+const GATE: u8 = b'i';
 
 /// The last batch of a slot. Its timestamp is 0 if there is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -64,6 +65,15 @@ pub struct Recovered {
     pub abandoned: Vec<Slot>,
 }
 
+/// Which of the keys that batches write lie in the same shard, as far as that is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SlotShards {
+    /// For each slot, whether its batch and the next one write to one shard.
+    joins_next: [bool; SLOTS as usize],
+    /// Whether the queues and all slots lie in one shard.
+    pub has_queues: bool,
+}
+
 fields!(Slot: timestamp, time_ms, commits, counters);
 fields!(Summary: holder, event_bytes, changes_catalog);
 fields!(Traces: replaced, created);
@@ -81,6 +91,27 @@ impl Summary {
     }
 }
 
+impl SlotShards {
+    pub const APART: SlotShards = SlotShards { joins_next: [false; _], has_queues: false };
+
+    /// For the batches from a timestamp on, given the first keys of the shards in ascending order.
+    pub fn new(starts: &[Bytes], timestamp: u64) -> SlotShards {
+        let shard = |key: &[u8]| starts.partition_point(|start| start[..] <= *key);
+        let mut joins_next = [false; _];
+        for own in timestamp..timestamp + SLOTS {
+            let keys = [gate_key(own), events_key(own + 1), gate_key(own + 1)];
+            let first = shard(&events_key(own));
+            joins_next[of(own)] = keys.iter().all(|key| shard(key) == first);
+        }
+        SlotShards { joins_next, has_queues: shard(&[MESSAGES]) == shard(&gate_key(SLOTS - 1)) }
+    }
+
+    /// Whether the batch at a timestamp and the next one write to one shard.
+    pub fn joins(&self, timestamp: u64) -> bool {
+        self.joins_next[of(timestamp)]
+    }
+}
+
 /// The number of the slot that a timestamp uses.
 pub fn of(timestamp: u64) -> usize {
     (timestamp % SLOTS) as usize
@@ -89,6 +120,12 @@ pub fn of(timestamp: u64) -> usize {
 /// The key of the [`Slot`] that a timestamp uses.
 pub fn key(timestamp: u64) -> Bytes {
     vec![SLOT, of(timestamp) as u8, LAST].into()
+}
+
+/// The key of a slot's *gate*. A batch that is sent before its predecessor is durable requires this key
+/// to be absent, and that predecessor deletes it. Only the manager that has stored it relies on it.
+pub fn gate_key(timestamp: u64) -> Bytes {
+    vec![SLOT, of(timestamp) as u8, GATE].into()
 }
 
 /// The keys of all slots, by their numbers.
@@ -188,10 +225,24 @@ mod tests {
         let traces = Traces { replaced: vec![("r".into(), true)], created: vec!["dc".into()] };
         assert_eq!(traces.encode(), b"\x01\x01\x01r\x01\x01\x02dc"[..]);
         assert_eq!(key(65), b"w\x01h"[..]);
+        assert_eq!(gate_key(65), b"w\x01i"[..]);
         assert_eq!(events_key(65), b"w\x01e\0\0\0\0\0\0\0\x41"[..]);
         assert_eq!(redo_key(65), b"w\x01f\0\0\0\0\0\0\0\x41"[..]);
         assert_eq!(redo_timestamp(&redo_key(65)), Ok(65));
         assert_eq!(traces_key(65), b"w\x01g\0\0\0\0\0\0\0\x41"[..]);
+    }
+
+    #[test]
+    fn a_border_parts_the_batches_on_either_side_of_it() {
+        let apart = |border: Bytes| {
+            let shards = SlotShards::new(&[border], 640);
+            (Vec::from_iter((0..SLOTS).filter(|it| !shards.joins(*it))), shards.has_queues)
+        };
+        assert_eq!(apart("d".into()), (vec![], true));
+        assert_eq!(apart("u".into()), (vec![], false));
+        // Among the old events of a slot, and between its events and its redo records.
+        assert_eq!(apart(events_key(69)), (vec![4, 63], false));
+        assert_eq!(apart(redo_key(69)), (vec![4, 5, 63], false));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A call takes the lock once, and most calls are answered in that step. So a call on the manager's own
 //! node is a function call.
 
-use super::core::{Core, Effect, Errand, Input, JournalJob, Plan, State, WriterJob};
+use super::core::{Core, Effect, Errand, Input, Plan, Proposal, State, WriterJob};
 use super::locks::CallId;
 use super::metrics::Metrics;
 use super::tenure;
@@ -36,7 +36,7 @@ pub struct Manager {
 
 /// Where each task gets its jobs.
 pub struct Jobs {
-    pub journal: UnboundedReceiver<JournalJob>,
+    pub journal: UnboundedReceiver<Proposal>,
     pub turns: UnboundedReceiver<()>,
     pub writer: UnboundedReceiver<WriterJob>,
     pub applier: UnboundedReceiver<Plan>,
@@ -61,7 +61,7 @@ struct Running {
     effects: Vec<Effect>,
     /// When the timer wakes next.
     alarm: Duration,
-    journal: UnboundedSender<JournalJob>,
+    journal: UnboundedSender<Proposal>,
     turns: UnboundedSender<()>,
     writer: UnboundedSender<WriterJob>,
     applier: UnboundedSender<Plan>,
@@ -194,7 +194,7 @@ impl Manager {
                     _ = running.callers.remove(&id).map(|it| it.send(reply))
                 }
                 Effect::Yield => _ = running.turns.send(()),
-                Effect::CommitJournal(job) => _ = running.journal.send(job),
+                Effect::WriteBatch(proposal) => _ = running.journal.send(proposal),
                 Effect::Writer(job) => _ = running.writer.send(job),
                 Effect::Apply(plan) => _ = running.applier.send(plan),
                 Effect::Collect(horizon) => _ = running.collector.send(horizon),

@@ -5,7 +5,7 @@ use super::driver::Manager;
 use super::locks::Question;
 use super::steps::StepWriter;
 use super::{inherited, outcomes, tenure};
-use crate::layout::{self, HolderId, TENURE, Tenure};
+use crate::layout::{self, Applied, HolderId, TENURE, Tenure};
 use crate::message::{Reply, nodes};
 use crate::{Mode, Result};
 use bytes::Bytes;
@@ -50,6 +50,11 @@ async fn perform(manager: &Manager, steps: &StepWriter, errand: Errand) {
                 Ok(()) => Input::StepsWritten(reserved.timestamp),
                 Err(tenure::Replaced) => return manager.stop.set(),
             }
+        }
+        Errand::StartApplier(positions) => {
+            let applied = Applied { positions, ..Applied::default() };
+            let stored = manager.change_tenure(|it| it.applier = Some(applied.clone())).await;
+            Input::ApplierStarted(stored.ok().map(|()| applied.positions))
         }
         Errand::DiscardLocks(holder) => return inherited::discard(db, holder),
         Errand::StoreRoster(roster) => {

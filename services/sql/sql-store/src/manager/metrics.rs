@@ -8,6 +8,7 @@ pub struct Metrics {
     commits: Counter,
     batches: Counter,
     pub(super) written_batches: Counter,
+    pub(super) pipelined_batches: Counter,
     calls: Counter,
     pub(super) keys: Counter,
     pub(super) fenced: Counter,
@@ -30,6 +31,10 @@ impl Metrics {
             written_batches: counter(
                 "underpin_sql_written_batches_total",
                 "Batches of small commits that this node has written",
+            ),
+            pipelined_batches: counter(
+                "underpin_sql_pipelined_batches_total",
+                "Written batches that were sent while the one before was still in flight",
             ),
             calls: counter(
                 "underpin_sql_manager_calls_total",

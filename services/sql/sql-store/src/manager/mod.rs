@@ -15,6 +15,7 @@
 //! | `fences`, `stored_rows`, `steps` | how rows reach their shards, so that a late write does no harm |
 //! | `driver` | [`Manager`]: runs the core, and passes its effects on |
 //! | `writer`, `journal`, `applier`, `collector`, `errands` | the tasks: the head, the batches, the shards, old versions, and all else |
+//! | `placement` | where the shards of the slots are, and who leads them |
 //! | `queue_watch` | which queues have got messages |
 //! | `takeover` | what a manager does before it serves |
 //! | `model` | the model checker's tests of the core |
@@ -32,6 +33,7 @@ mod metrics;
 #[cfg(test)]
 mod model;
 mod outcomes;
+mod placement;
 mod queue_watch;
 mod steps;
 mod stored_rows;
@@ -72,6 +74,7 @@ pub async fn start(
     spawn(&manager, "sql-writer", writer::run(own(), jobs.writer));
     spawn(&manager, "sql-journal", journal::run(own(), jobs.journal));
     spawn(&manager, "sql-turns", journal::give_turns(own(), jobs.turns));
+    spawn(&manager, "sql-placement", placement::run(own()));
     spawn(&manager, "sql-applier", applier::run(own(), jobs.applier, writing));
     spawn(&manager, "sql-collector", collector::run(own(), jobs.collector, awaits_nodes));
     spawn(&manager, "sql-errands", errands::run(own(), jobs.errands, steps));

@@ -1,6 +1,7 @@
 //! One run: stores with their clients, the faults that strike them, and the final check.
 
 use crate::checker::LISTS;
+use crate::transactions::metric;
 use crate::workload::{
     ACCOUNTS, Client, Counts, Shared, account_key, finish_branches, list_key, number,
 };
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use handle::db::Database;
 use handle::peers::{Network, Node, Peers};
 use handle::{Task, World};
+use kit::metrics::Registry;
 use sim::Operator;
 use sim::process::{Fault, Process};
 use std::collections::BTreeMap;
@@ -30,6 +32,8 @@ pub struct Run {
     options: Options,
     stores: Mutex<BTreeMap<usize, (Store, Process)>>,
     shared: Arc<Shared>,
+    /// Those of every store that has been started.
+    metrics: Mutex<Vec<Registry>>,
 }
 
 impl Run {
@@ -49,10 +53,11 @@ impl Run {
             // The smaller tail is often overfull.
             tail_bytes: [8 << 10, 64 << 20][world.random() as usize % 2],
             key_lock_bytes: 0,
+            batch_spacing: Duration::ZERO,
             ..Options::default()
         };
-        let ((network, stores), shared) = (Default::default(), Arc::new(shared));
-        Arc::new(Run { world, nodes, connect, network, options, stores, shared })
+        let ((network, stores, metrics), shared) = (Default::default(), Arc::new(shared));
+        Arc::new(Run { world, nodes, connect, network, options, stores, shared, metrics })
     }
 
     pub async fn run(self: Arc<Self>, operator: Option<Operator>) -> Result<(), String> {
@@ -84,6 +89,10 @@ impl Run {
             process.kill();
             self.network.remove(node as u64 + 1);
         }
+        for metrics in &*self.metrics.lock().unwrap() {
+            self.counts().pipelined_batches +=
+                metric(metrics, "underpin_sql_pipelined_batches_total");
+        }
         let (feed, lists) = state?;
         self.shared.violation.lock().unwrap().take().map_or(Ok(()), Err)?;
         self.shared.history.lock().unwrap().check(&feed, &lists)
@@ -97,7 +106,9 @@ impl Run {
         let transport =
             self.network.join(Node { id: node as u64 + 1, alive: true, ..Node::default() }, &db);
         let peers = Some(Peers::new(transport, "sql"));
-        let store = Store::new(db.clone(), peers, self.options.clone(), &Default::default());
+        let metrics = Registry::default();
+        let store = Store::new(db.clone(), peers, self.options.clone(), &metrics);
+        self.metrics.lock().unwrap().push(metrics);
         for _ in 0..CLIENTS_ON_NODE {
             db.spawn(Client { store: store.clone(), shared: Arc::clone(&self.shared) }.work(END));
         }

@@ -52,6 +52,7 @@ fn has_all_cases(counts: &Counts) -> bool {
         [counts.survivors, counts.large_appends, counts.branches, counts.deadlocks, counts.aborts];
     counts.appends.min(counts.transfers).min(counts.audits) > 20
         && !rare.contains(&0)
+        && counts.pipelined_batches > 0
         && counts.managers_killed.min(counts.pauses) > 0
 }
 

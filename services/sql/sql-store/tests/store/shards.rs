@@ -4,8 +4,8 @@ use bytes::Bytes;
 use handle::Later;
 use handle::db::log::LogBackend;
 use handle::db::{
-    Backend, Bucket, Changes, Commit, Error, Memory, Page, Position, Shard, Version, Versioned,
-    Write,
+    Backend, Bucket, Changes, ClusterVersion, Commit, Error, Memory, Page, Position, Shard,
+    Version, Versioned, Write,
 };
 use std::future::{pending, ready};
 use std::sync::{Mutex, MutexGuard};
@@ -26,7 +26,17 @@ pub struct State {
     /// The next conditional write of this key gets no answer, and waits in `held`.
     pub holds: Option<Bytes>,
     pub held: Option<Later<Result<Version, Error>>>,
+    pub carry: Option<Carry>,
+    /// The node that leads all shards, and the keys and nodes of the requests to change that.
+    pub leader: Option<u64>,
+    pub moves: Vec<(Bytes, u64)>,
+    /// The cluster version, unless it is the latest.
+    pub version: Option<ClusterVersion>,
 }
+
+/// Gets the key of each conditional write, and the write before it has begun. Returns what happens instead.
+pub type Carry =
+    Box<dyn FnMut(&[u8], Later<Result<Version, Error>>) -> Later<Result<Version, Error>> + Send>;
 
 impl Sharded {
     pub fn new(memory: Memory) -> Sharded {
@@ -78,13 +88,30 @@ impl Backend for Sharded {
     }
 
     fn shards(&self, _: Bucket, keys: KeyRange, _: Duration) -> Later<Result<Vec<Shard>, Error>> {
-        let splits = self.state().splits.clone();
+        let (splits, leader) = {
+            let state = self.state();
+            (state.splits.clone(), state.leader)
+        };
         let starts = [Bytes::new()].into_iter().chain(splits.clone());
         let ends = splits.into_iter().map(Some).chain([None]);
         let parts = starts.zip(ends).map(|(start, end)| KeyRange { start, end }.and(&keys));
-        let shards =
-            parts.filter(|it| !it.is_empty()).map(|keys| Shard { keys, leader: None, bytes: 0 });
+        let shards = parts.filter(|it| !it.is_empty()).map(|keys| Shard { keys, leader, bytes: 0 });
         Box::pin(ready(Ok(shards.collect())))
+    }
+
+    fn move_leader(
+        &self,
+        _: Bucket,
+        key: Bytes,
+        node: u64,
+        _: Duration,
+    ) -> Later<Result<(), Error>> {
+        self.state().moves.push((key, node));
+        Box::pin(ready(Ok(())))
+    }
+
+    fn cluster_version(&self) -> ClusterVersion {
+        self.state().version.unwrap_or(ClusterVersion::LATEST)
     }
 
     fn position(
@@ -126,7 +153,11 @@ impl Backend for Sharded {
         let mut state = self.state();
         let is_held =
             state.holds.take_if(|held| rest.writes.iter().any(|it| it.1 == *held)).is_some();
-        let request = self.memory.compare_and_set(bucket, key, expected, write, rest, time);
+        let mut request =
+            self.memory.compare_and_set(bucket, key.clone(), expected, write, rest, time);
+        if let Some(carry) = &mut state.carry {
+            request = carry(&key, request);
+        }
         if !is_held {
             return request;
         }

@@ -29,6 +29,7 @@ pub struct Counts {
     pub branches: usize,
     pub transfers: usize,
     pub audits: usize,
+    pub pipelined_batches: u64,
     pub deadlocks: usize,
     pub aborts: usize,
     pub unknown_outcomes: usize,

@@ -5,6 +5,9 @@
 //! later. So the manager lets the node's other tasks run, and keeps the batch open for as long as they
 //! bring it further calls, up to [`OPEN_MAX`].
 //!
+//! Behind a batch in flight, that limit does not apply. So a busy node writes one batch at a time, and
+//! only one that would otherwise be idle fills the [pipeline](super::pipeline).
+//!
 //! The manager's node may be idle while the others are busy, and each write costs those too. So a batch
 //! also *lingers* for a small share of the time that its transactions have already taken, if commits
 //! have lately come often enough for another one to join it. One short transaction ends that.
@@ -69,9 +72,10 @@ impl Gathering {
 
     /// Whether a batch that opened at this time is to be written now. If it is not, it lingers or a turn
     /// is under way.
-    pub fn is_over(&mut self, state: &mut State, opened_at: Duration) -> bool {
+    pub fn is_over(&mut self, state: &mut State, opened_at: Duration, is_behind: bool) -> bool {
         let lingers = self.deadline(state.now).is_some();
-        if std::mem::take(&mut self.is_closed) || !lingers && state.now >= opened_at + OPEN_MAX {
+        let is_overdue = !is_behind && state.now >= opened_at + OPEN_MAX;
+        if std::mem::take(&mut self.is_closed) || !lingers && is_overdue {
             self.lingers_until = None;
             return true;
         }

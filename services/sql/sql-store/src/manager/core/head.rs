@@ -54,7 +54,7 @@ enum Phase {
     /// With the time at which the head follows, if it is behind.
     Idle(Option<Duration>),
     Staging(Queued),
-    /// It is about to publish, and waits for the batch that is being written.
+    /// It is about to publish, and waits for the batches that are being written.
     Claiming,
     ReadingClock,
     Writing {
@@ -97,15 +97,15 @@ impl HeadWriter {
         }
     }
 
-    /// Whether a batch may be written at the next timestamp.
-    pub fn admits_batch(&self, timestamp: u64) -> bool {
+    /// Whether a batch may be written at the next timestamp, behind so many in flight.
+    pub fn admits_batch(&self, timestamp: u64, in_flight: u64) -> bool {
         let is_publishing = matches!(
             self.phase,
             Phase::Claiming
                 | Phase::ReadingClock
                 | Phase::Writing { purpose: Purpose::Publish(_), .. }
         );
-        let has_slot = self.unstored.len() < SLOTS as usize;
+        let has_slot = self.unstored.len() as u64 + in_flight < SLOTS;
         !is_publishing && has_slot && !self.large.contains_key(&timestamp)
     }
 
@@ -152,7 +152,13 @@ impl HeadWriter {
     }
 
     /// Commits the transaction that has been staged, at a later timestamp.
-    pub fn reserve(&mut self, state: &mut State, staged: Result<Staged, String>, time_ms: u64) {
+    pub fn reserve(
+        &mut self,
+        state: &mut State,
+        staged: Result<Staged, String>,
+        time_ms: u64,
+        batches_in_flight: u64,
+    ) {
         let Phase::Staging(Queued { submission, .. }) = self.end_phase() else {
             panic!("nothing is being staged");
         };
@@ -161,8 +167,7 @@ impl HeadWriter {
             Ok(staged) => staged,
             Err(why) => return state.end_commit(request, Err(&why)),
         };
-        // The journal may be writing this one.
-        let last = state.published.timestamp + 1;
+        let last = state.published.timestamp + batches_in_flight.max(1);
         let timestamp = self.choose_timestamp(last, staged, state.settings.timestamps_ahead);
         let (holder, changes_catalog) = (request.claim.holder, request.changes_catalog);
         let time_ms = time_ms.max(state.time_ms);

@@ -6,6 +6,7 @@ use super::reclaim_roster::ReclaimRoster;
 use super::records::{BatchWrite, HeadWrite, Proposal};
 use super::redo::Redo;
 use crate::layout::positions::Positions;
+use crate::layout::slots::SlotShards;
 use crate::layout::{HolderId, Reserved, Staged};
 use crate::manager::locks::{CallId, Question, Spill, StoredLocks};
 use crate::message::{Body, Reply, Request};
@@ -25,6 +26,7 @@ pub enum Input {
     BatchWritten(Box<BatchWrite>, Version),
     /// The batch will never be written.
     BatchFailed(Proposal, BatchFailure),
+    ShardsSeen(SlotShards),
     /// With the positions, if they are known to be stored.
     ApplierStarted(Option<Positions>),
     /// With the cluster's time.
@@ -61,7 +63,8 @@ pub enum Effect {
     Reply(CallId, Reply),
     /// Let the node's other tasks run first. Ends with [`Input::Yielded`].
     Yield,
-    CommitJournal(JournalJob),
+    /// Ends with [`Input::BatchWritten`] or [`Input::BatchFailed`], after all batches before it.
+    WriteBatch(Proposal),
     Writer(WriterJob),
     /// Gives [`Input::Applied`] if it has stored positions, and ends with [`Input::RoundEnded`].
     Apply(Plan),
@@ -71,15 +74,6 @@ pub enum Effect {
     Count(Count),
     /// Another manager must take over. The core takes no further input.
     Stop,
-}
-
-/// At most one is under way.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum JournalJob {
-    /// Ends with [`Input::BatchWritten`] or [`Input::BatchFailed`].
-    Write(Proposal),
-    /// Store that the shards have come this far. Ends with [`Input::ApplierStarted`].
-    StartApplier(Positions),
 }
 
 /// At most one is under way.
@@ -106,6 +100,8 @@ pub enum Errand {
     FindOutcome { call: CallId, holder: HolderId, since: u64, until: u64 },
     /// With the keys whose earlier versions nobody reads. Ends with [`Input::StepsWritten`].
     WriteSteps(Reserved, Vec<KeyRange>),
+    /// Store that the shards have come this far. Ends with [`Input::ApplierStarted`].
+    StartApplier(Positions),
     /// Delete the stored locks of a large transaction. Nothing waits for that.
     DiscardLocks(HolderId),
     /// Ends with [`Input::RosterStored`].

@@ -1,8 +1,8 @@
 //! The way of a commit, from top to bottom.
 //!
 //! 1. [`CommitJournal::submit`] checks that its transaction still has its locks, and queues it.
-//! 2. [`CommitJournal::advance`] makes a batch of the queued commits, once the one before is written. They
-//!    share a timestamp, since their locks keep their keys apart.
+//! 2. [`CommitJournal::advance`] makes a batch of the queued commits, once the
+//!    [pipeline](super::pipeline) has room. They share a timestamp, since their locks keep their keys apart.
 //! 3. A [task](crate::manager::journal) writes the batch to its [slot](crate::layout::slots), with its
 //!    events and a *redo record* of its rows.
 //! 4. [`CommitJournal::publish`] adds the rows to the [tail](super::redo), releases the locks and answers.
@@ -15,12 +15,13 @@ use super::calls::{Caller, Wait, Work};
 use super::counters::Record;
 use super::gathering::Gathering;
 use super::head::HeadWriter;
-use super::interface::{BatchFailure, Count, Effect, JournalJob};
+use super::interface::{BatchFailure, Count, Effect, Errand};
+use super::pipeline::Pipeline;
 use super::records::{BatchWrite, Proposal, Queued};
 use super::state::State;
 use crate::layout::batch::STEPS_IN_BATCH;
 use crate::layout::positions::Positions;
-use crate::layout::slots::{self, COMMITS_IN_BATCH};
+use crate::layout::slots::COMMITS_IN_BATCH;
 use crate::manager::locks::Admission;
 use crate::message::{Body, CommitRequest, Reply, Request, Submission};
 use handle::db::Version;
@@ -31,8 +32,7 @@ use std::time::Duration;
 pub struct CommitJournal {
     pub queue: VecDeque<Queued>,
     pub gathering: Gathering,
-    /// The versions of the slots' keys.
-    versions: Vec<Version>,
+    pub pipeline: Pipeline,
     phase: Phase,
 }
 
@@ -44,13 +44,12 @@ enum Phase {
     StartingApplier,
     /// That has failed, so the next batch writes its rows itself.
     WithoutApplier,
-    Writing,
 }
 
 impl CommitJournal {
     pub fn new(versions: Vec<Version>) -> CommitJournal {
         let (queue, gathering) = Default::default();
-        CommitJournal { queue, gathering, versions, phase: Phase::Idle }
+        CommitJournal { queue, gathering, pipeline: Pipeline::new(versions), phase: Phase::Idle }
     }
 
     /// The caller is told to ask again if the commit has not ended after a tick.
@@ -101,23 +100,26 @@ impl CommitJournal {
         state.calls.park(caller, Wait::Commit(holder), deadline);
     }
 
-    /// Begins the next batch, unless that must wait for the head, the applier or further commits.
+    /// Begins the next batch, unless that must wait for others, the head, the applier or further commits.
     pub fn advance(&mut self, state: &mut State, head: &HeadWriter, applier: &Applier) {
         let (Some(first), Phase::Idle | Phase::WithoutApplier) = (self.queue.front(), self.phase)
         else {
             return;
         };
-        let published = state.published.timestamp;
+        let (published, in_flight) = (state.published.timestamp, self.pipeline.in_flight());
+        let timestamp = published + in_flight + 1;
+        if !self.pipeline.admits(timestamp, &state.settings) {
+            return;
+        }
         // The first commit of a store leaves no redo record. It may be all that a reader has written,
         // and a restore must still be able to replace such a store.
         if !applier.is_started() && published > 0 && self.phase == Phase::Idle {
-            let job = JournalJob::StartApplier(Positions::everywhere(published));
-            return self.begin(state, job, Phase::StartingApplier);
+            self.phase = Phase::StartingApplier;
+            return state.start(Errand::StartApplier(Positions::everywhere(published)));
         }
-        let timestamp = published + 1;
-        if !head.admits_batch(timestamp)
+        if !head.admits_batch(timestamp, in_flight)
             || state.redo.pending_bytes() >= state.settings.tail_bytes
-            || !self.gathering.is_over(state, first.arrived_at)
+            || !self.gathering.is_over(state, first.arrived_at, in_flight > 0)
         {
             return;
         }
@@ -126,15 +128,19 @@ impl CommitJournal {
             self.phase = Phase::HeldBack;
             return;
         }
+        let requests = commits.iter().map(|queued| &queued.submission.commit);
+        let gates = self.pipeline.begin(timestamp, requests, applier.is_started(), state);
         let proposal = Proposal {
             timestamp,
             commits,
             counters: state.counters.take_changed(Record::Batch),
-            version: self.versions[slots::of(timestamp)],
+            version: self.pipeline.version(timestamp),
+            gates,
             earliest_ms: state.time_ms,
             defers_rows: applier.is_started(),
         };
-        self.begin(state, JournalJob::Write(proposal), Phase::Writing);
+        state.effects.push(Effect::WriteBatch(proposal));
+        self.phase = Phase::Idle;
     }
 
     /// Shows a batch that is durable.
@@ -147,7 +153,7 @@ impl CommitJournal {
     ) {
         let timestamp = slot.timestamp;
         assert_eq!(timestamp, state.published.timestamp + 1, "batches are published in order");
-        (self.phase, self.versions[slots::of(timestamp)]) = (Phase::Idle, version);
+        self.pipeline.written(&proposal, version, state.now);
         (state.published.timestamp, state.time_ms) = (timestamp, slot.time_ms);
         state.redo.push(redo);
         state.redo.stored.extend(proposal.defers_rows.then_some(timestamp));
@@ -168,7 +174,8 @@ impl CommitJournal {
         proposal: Proposal,
         failure: &BatchFailure,
     ) {
-        self.phase = Phase::Idle;
+        self.pipeline.failed();
+        self.look_again();
         state.counters.put_back(Record::Batch, proposal.counters);
         for queued in proposal.commits.into_iter().rev() {
             match failure {
@@ -181,6 +188,8 @@ impl CommitJournal {
                 }
             }
         }
+        // The commits of an earlier batch may have come back before these.
+        self.queue.make_contiguous().sort_by_key(|queued| queued.arrived_at);
     }
 
     /// The node's other tasks have had a turn. If they have brought no call, the node is idle.
@@ -199,10 +208,6 @@ impl CommitJournal {
         if self.phase == Phase::HeldBack {
             self.phase = Phase::Idle;
         }
-    }
-
-    pub fn is_writing(&self) -> bool {
-        self.phase == Phase::Writing
     }
 
     pub fn deadline(&self, state: &State) -> Option<Duration> {
@@ -225,10 +230,5 @@ impl CommitJournal {
         }
         held_back.into_iter().rev().for_each(|queued| self.queue.push_front(queued));
         commits
-    }
-
-    fn begin(&mut self, state: &mut State, job: JournalJob, phase: Phase) {
-        state.effects.push(Effect::CommitJournal(job));
-        self.phase = phase;
     }
 }

@@ -14,7 +14,7 @@
 //! | `applier`, `horizon` | how far the shards follow, and which old versions may go |
 //! | `expiry` | the locks of silent nodes |
 //! | `head` | the head, and the commits of large transactions |
-//! | `gathering`, `journal` | the batches of small commits |
+//! | `gathering`, `pipeline`, `journal` | the batches of small commits |
 //! | `requests` | the answer to each call |
 
 mod applier;
@@ -27,6 +27,7 @@ mod horizon;
 mod interface;
 mod journal;
 mod lease;
+mod pipeline;
 mod reclaim_roster;
 mod records;
 mod redo;
@@ -35,9 +36,7 @@ mod settings;
 mod state;
 
 pub use counters::Counters;
-pub use interface::{
-    BatchFailure, Count, Effect, Epoch, Errand, Input, JournalJob, Plan, WriterJob,
-};
+pub use interface::{BatchFailure, Count, Effect, Epoch, Errand, Input, Plan, WriterJob};
 pub use reclaim_roster::ReclaimRoster;
 pub use records::{BatchWrite, CHUNKS_IN_RECORD, HeadWrite, Proposal};
 pub use redo::{Redo, RedoLog};
@@ -132,7 +131,7 @@ impl Core {
             applier.advance(state, &head.queue);
             // In this order, batches and the publications of large transactions take turns.
             journal.advance(state, head, applier);
-            head.advance(state, journal.is_writing());
+            head.advance(state, journal.pipeline.in_flight() > 0);
         }
         effects.append(&mut self.state.effects);
     }
@@ -155,6 +154,12 @@ impl Core {
         &self.state
     }
 
+    /// Spares the model checker the round of batches that closes the gates.
+    #[cfg(test)]
+    pub fn assume_closed_gates(&mut self) {
+        self.journal.pipeline.assume_closed_gates();
+    }
+
     fn take(&mut self, input: Input) {
         let Core { state, journal, head, applier, horizon, expiry } = self;
         match input {
@@ -164,11 +169,14 @@ impl Core {
             Input::Yielded => journal.yielded(),
             Input::BatchWritten(write, version) => journal.publish(state, head, *write, version),
             Input::BatchFailed(proposal, failure) => journal.retry(state, head, proposal, &failure),
+            Input::ShardsSeen(shards) => journal.pipeline.shards = shards,
             Input::ApplierStarted(positions) => {
                 positions.iter().for_each(|positions| applier.start(state, positions));
                 journal.applier_started(applier);
             }
-            Input::Staged(staged, time_ms) => head.reserve(state, staged, time_ms),
+            Input::Staged(staged, time_ms) => {
+                head.reserve(state, staged, time_ms, journal.pipeline.in_flight());
+            }
             Input::StepsWritten(timestamp) => head.steps_written(timestamp),
             Input::ClockRead(time_ms) => head.publish(state, time_ms),
             Input::HeadWritten => head.written(state),

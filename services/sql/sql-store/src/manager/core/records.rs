@@ -8,6 +8,7 @@ use crate::layout::feed::runs::{Part, Run};
 use crate::layout::slots::{self, Slot, Summary};
 use crate::layout::{self, BATCHES, HEAD, Head, KeyWrite, Reserved};
 use crate::message::{CommitRequest, Submission};
+use bytes::Bytes;
 use handle::db::Version;
 use std::time::Duration;
 
@@ -32,10 +33,20 @@ pub struct Proposal {
     pub counters: Values,
     /// The version of the slot's key on which the write is conditional.
     pub version: Version,
+    pub gates: Gates,
     /// The time of the last commit before them.
     pub earliest_ms: u64,
     /// Whether their rows go to a redo record. Otherwise the same write takes them to their shards.
     pub defers_rows: bool,
+}
+
+/// What a batch does with the [gates](slots::gate_key) of its own slot and of the next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Gates {
+    /// It is sent while its predecessor is in flight, and requires that one to have opened its gate.
+    pub needs_own: bool,
+    pub closes_own: bool,
+    pub opens_next: bool,
 }
 
 /// A proposal as it is stored.
@@ -57,6 +68,12 @@ pub struct HeadWrite {
 }
 
 impl Proposal {
+    /// The keys on whose versions its write is conditional. The first is its slot's.
+    pub fn conditions(&self) -> Vec<(Bytes, Version)> {
+        let gate = self.gates.needs_own.then(|| (slots::gate_key(self.timestamp), Version::ABSENT));
+        [(slots::key(self.timestamp), self.version)].into_iter().chain(gate).collect()
+    }
+
     /// This copies all rows, so it is left to the task that writes them.
     pub fn encode(self, time_ms: u64) -> BatchWrite {
         let (timestamp, time_ms) = (self.timestamp, time_ms.max(self.earliest_ms));
@@ -68,6 +85,12 @@ impl Proposal {
         batch.set(slots::key(timestamp), &slot);
         if self.defers_rows {
             batch.writes.push((slots::redo_key(timestamp), Some(redo.rows.clone())));
+        }
+        if self.gates.closes_own {
+            batch.set(slots::gate_key(timestamp), &true);
+        }
+        if self.gates.opens_next {
+            batch.writes.push((slots::gate_key(timestamp + 1), None));
         }
         BatchWrite { proposal: self, slot, batch, rows, redo }
     }

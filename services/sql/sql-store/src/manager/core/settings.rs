@@ -14,6 +14,7 @@ pub struct Settings {
     pub step_bytes: usize,
     pub tail_bytes: usize,
     pub timestamps_ahead: u64,
+    pub batch_spacing: Duration,
 }
 
 impl Settings {
@@ -27,6 +28,7 @@ impl Settings {
             step_bytes: options.step_bytes,
             tail_bytes: options.tail_bytes,
             timestamps_ahead: options.timestamps_ahead,
+            batch_spacing: options.batch_spacing,
         }
     }
 }

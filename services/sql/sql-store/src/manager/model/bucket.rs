@@ -4,15 +4,17 @@ use crate::layout::batch::Batch;
 use crate::layout::positions::Positions;
 use crate::layout::slots::{self, SLOTS, Slot};
 use crate::layout::{Applied, Field, Head, HolderId, KeyWrite, Tenure};
-use crate::manager::core::{BatchWrite, HeadWrite, Plan, Redo, RedoLog};
+use crate::manager::core::{BatchWrite, HeadWrite, Plan, Proposal, Redo, RedoLog};
 use crate::message::Update;
 use crate::{Committed, Snapshot};
 use bytes::Bytes;
 use handle::db::Version;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// One small commit fits before the first timestamp that can be reserved.
 pub const FIRST_TIMESTAMP: u64 = 62;
+
+pub const GAP: &str = "the batches have a gap";
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Bucket {
@@ -22,6 +24,8 @@ pub struct Bucket {
     slots: BTreeMap<usize, (u64, Slot)>,
     /// How often all slots have been written again.
     fences: u64,
+    /// The keys of the gates that are absent. At first, all are closed.
+    open_gates: BTreeSet<Bytes>,
     redo: BTreeMap<u64, Bytes>,
     /// The versions in the shards, by key and timestamp.
     rows: BTreeMap<(Bytes, u64), u8>,
@@ -39,8 +43,8 @@ impl Bucket {
         let head = Head { applied, issued: Some(FIRST_TIMESTAMP), ..Head::default() };
         let positions = Positions::everywhere(FIRST_TIMESTAMP);
         let applier = Applied { floor: FIRST_TIMESTAMP, positions, writing: Vec::new() };
-        let (slots, fences, redo, rows, outcomes, staged, history) = Default::default();
-        Bucket { head, applier, slots, fences, redo, rows, outcomes, staged, history }
+        let (slots, fences, open_gates, redo, rows, outcomes, staged, history) = Default::default();
+        Bucket { head, applier, slots, fences, open_gates, redo, rows, outcomes, staged, history }
     }
 
     pub fn versions(&self) -> Vec<Version> {
@@ -51,11 +55,23 @@ impl Bucket {
         Version(self.fences + self.slots.get(&slot).map_or(0, |(writes, _)| *writes))
     }
 
-    /// Returns the slot's new version, unless it had another one than expected.
-    pub fn write_batch(&mut self, write: &BatchWrite) -> Option<Version> {
+    /// Whether the conditions of a batch's write hold.
+    pub fn admits(&self, proposal: &Proposal) -> bool {
+        proposal.conditions().iter().all(|(key, version)| match slots::is_key(key) {
+            true => *version == self.version(key[1].into()),
+            false => (*version == Version::ABSENT) == self.open_gates.contains(key),
+        })
+    }
+
+    /// Returns the slot's new version.
+    pub fn write_batch(&mut self, write: &BatchWrite) -> Version {
         let (timestamp, number) = (write.slot.timestamp, slots::of(write.slot.timestamp));
-        if self.version(number) != write.proposal.version {
-            return None;
+        let gates = [timestamp, timestamp + 1].map(slots::gate_key);
+        for (key, value) in write.batch.writes.iter().filter(|(key, _)| gates.contains(key)) {
+            match value {
+                Some(_) => self.open_gates.remove(key),
+                None => self.open_gates.insert(key.clone()),
+            };
         }
         let (writes, slot) = self.slots.entry(number).or_default();
         (*writes, *slot) = (*writes + 1, write.slot.clone());
@@ -63,7 +79,7 @@ impl Bucket {
         for (commit, row) in write.slot.commits.iter().zip(&write.rows) {
             self.note_commit(commit.holder, timestamp, row.clone());
         }
-        Some(self.version(number))
+        self.version(number)
     }
 
     /// Returns whether the stored head had the same epoch.
@@ -111,7 +127,7 @@ impl Bucket {
     pub fn recover_slots(&mut self) {
         let stored = self.slots.values().map(|(_, slot)| slot.clone()).collect();
         let recovered = slots::recover(&mut self.head, stored);
-        assert!(recovered.abandoned.is_empty(), "the batches have a gap");
+        assert!(recovered.abandoned.is_empty(), "{GAP}");
         self.store_outcomes(&recovered.batch);
     }
 
@@ -150,8 +166,15 @@ impl Bucket {
         earlier.filter(|(.., row)| row.0 == key).count() as u8
     }
 
-    /// Every commit has seen the one before it.
+    /// The batches follow the head without a gap, and every commit has seen the one before it.
     pub fn check(&self) -> Result<(), &'static str> {
+        let has = |timestamp| {
+            self.slots.get(&slots::of(timestamp)).is_some_and(|(_, it)| it.timestamp == timestamp)
+        };
+        let mut stored = self.slots.values().map(|(_, slot)| slot.timestamp);
+        if stored.any(|it| it > self.head.applied.timestamp + 1 && !has(it - 1)) {
+            return Err(GAP);
+        }
         if !self.history.is_sorted_by_key(|(_, committed, _)| committed.timestamp) {
             return Err("a commit has come before one that was durable");
         }

@@ -3,10 +3,10 @@
 use super::bucket::Bucket;
 use super::transaction::{Phase, Size, Transaction};
 use crate::Committed;
-use crate::layout::slots;
+use crate::layout::slots::{self, SlotShards};
 use crate::layout::{HolderId, Staged};
 use crate::manager::core::{
-    BatchFailure, Core, Counters, Effect, Epoch, Errand, Inheritance, Input, JournalJob,
+    BatchFailure, Core, Counters, Effect, Epoch, Errand, Inheritance, Input, Proposal,
     ReclaimRoster, Settings, WriterJob,
 };
 use crate::manager::locks::{CallId, Holders, StoredLocks};
@@ -22,6 +22,7 @@ const WAIT: Duration = Duration::from_secs(4);
 const MOMENT: Duration = Duration::from_millis(10);
 const LEASE: Duration = Duration::from_secs(100);
 const NEVER: Duration = Duration::from_secs(1_000_000);
+const PASSING: BatchFailure = BatchFailure::Passing(String::new());
 const SETTINGS: Settings = Settings {
     tick: TICK,
     lease: LEASE,
@@ -31,6 +32,7 @@ const SETTINGS: Settings = Settings {
     step_bytes: 1 << 20,
     tail_bytes: 1 << 20,
     timestamps_ahead: 0,
+    batch_spacing: Duration::ZERO,
 };
 
 /// Each is in what surrounds the core. The zoo has those that are in it.
@@ -41,6 +43,8 @@ pub enum Bug {
     SuccessorDoesNotAwaitTheLease,
     SuccessorForgetsTheStoredLocks,
     BatchIsReportedBeforeItLands,
+    BatchIgnoresItsGate,
+    GatesAreTrustedAfterAFailure,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +56,8 @@ pub struct Cluster {
     managers: Vec<Option<Arc<Manager>>>,
     /// Whether the current one still waits for its predecessor's lease.
     is_starting: bool,
+    /// The batches that were given up because one before them had failed. They may still arrive.
+    late: Vec<Proposal>,
     transactions: Vec<Transaction>,
     faults_left: u8,
     bug: Option<Bug>,
@@ -67,7 +73,8 @@ struct Manager {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Task {
     Turns,
-    CommitJournal,
+    /// With its timestamp.
+    Batch(u64),
     Writer,
     Applier,
     Steps(u64),
@@ -76,7 +83,7 @@ pub enum Task {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Job {
     Begun(Effect),
-    /// Its write has landed, and the core does not know yet.
+    /// Its write has landed or failed, and the core does not know yet.
     Landed(Input),
 }
 
@@ -97,7 +104,20 @@ pub enum Step {
     /// Time passes, whatever is under way.
     Wait,
     LoseAnswer(usize),
-    FailBatch(usize, BatchFailure),
+    FailBatch(usize, Task, BatchFailure),
+    /// A batch that was given up arrives.
+    LandLate(usize),
+}
+
+impl Manager {
+    fn batches(&self) -> impl Iterator<Item = (&Task, &Job)> {
+        self.jobs.range(Task::Batch(0)..=Task::Batch(u64::MAX))
+    }
+
+    /// Batches land in any order, and their outcomes are reported in that of their timestamps.
+    fn awaits_earlier(&self, task: Task) -> bool {
+        self.batches().skip(1).any(|(other, job)| *other == task && matches!(job, Job::Landed(_)))
+    }
 }
 
 impl Cluster {
@@ -110,12 +130,14 @@ impl Cluster {
             stored_locks: BTreeMap::new(),
             managers: Vec::new(),
             is_starting: false,
+            late: Vec::new(),
             transactions: transactions.iter().enumerate().map(new).collect(),
             faults_left: faults,
             bug: None,
         };
         cluster.take_over();
         cluster.take(Step::Serve);
+        cluster.manager(0).core.assume_closed_gates();
         Cluster { bug, ..cluster }
     }
 
@@ -135,13 +157,16 @@ impl Cluster {
             }
         }
         for (number, manager) in self.serving() {
-            steps.extend(manager.jobs.keys().map(|task| Step::Work(number, *task)));
+            let tasks = manager.jobs.keys().filter(|task| !manager.awaits_earlier(**task));
+            steps.extend(tasks.map(|task| Step::Work(number, *task)));
             let is_soon = |deadline| self.now < deadline && deadline <= self.now + MOMENT;
             steps.extend(
                 manager.core.deadline().is_some_and(is_soon).then_some(Step::Linger(number)),
             );
         }
         steps.extend(self.is_starting.then_some(Step::Serve));
+        let late = (0..self.late.len()).filter(|index| self.bucket.admits(&self.late[*index]));
+        steps.extend(late.map(Step::LandLate));
         steps
     }
 
@@ -153,11 +178,10 @@ impl Cluster {
         let waiting = self.transactions.iter().enumerate().filter(|(_, it)| it.call.is_some());
         steps.extend(waiting.map(|(transaction, _)| Step::LoseAnswer(transaction)));
         for (number, manager) in self.serving() {
-            if let Some(Job::Begun(_)) = manager.jobs.get(&Task::CommitJournal) {
-                let (passing, lasting) =
-                    (BatchFailure::Passing(String::new()), BatchFailure::Lasting(String::new()));
-                let failures = [BatchFailure::TooLarge, passing, lasting];
-                steps.extend(failures.map(|failure| Step::FailBatch(number, failure)));
+            for (task, _) in manager.batches().filter(|(_, job)| matches!(job, Job::Begun(_))) {
+                let failures =
+                    [BatchFailure::TooLarge, PASSING, BatchFailure::Lasting(String::new())];
+                steps.extend(failures.map(|failure| Step::FailBatch(number, *task, failure)));
             }
         }
         steps
@@ -182,6 +206,8 @@ impl Cluster {
                     self.now += LEASE;
                 }
                 self.is_starting = false;
+                let shards = SlotShards::new(&[], self.bucket.head.applied.timestamp);
+                self.step(self.managers.len() - 1, Input::ShardsSeen(shards));
                 self.step(self.managers.len() - 1, Input::Tick);
             }
             Step::TurnAway(transaction) | Step::LoseAnswer(transaction) => {
@@ -194,13 +220,18 @@ impl Cluster {
                 self.now += WAIT;
                 self.step(self.managers.len() - 1, Input::Tick);
             }
-            Step::FailBatch(manager, failure) => {
-                let job = self.manager(manager).jobs.remove(&Task::CommitJournal);
-                let Some(Job::Begun(Effect::CommitJournal(JournalJob::Write(proposal)))) = job
-                else {
+            Step::FailBatch(manager, task, failure) => {
+                let job = self.manager(manager).jobs.get_mut(&task).expect("it has a job");
+                let Job::Begun(Effect::WriteBatch(proposal)) = job else {
                     panic!("{job:?} is no batch");
                 };
-                self.step(manager, Input::BatchFailed(proposal, failure));
+                *job = Job::Landed(Input::BatchFailed(proposal.clone(), failure));
+                if !self.manager(manager).awaits_earlier(task) {
+                    self.work(manager, task);
+                }
+            }
+            Step::LandLate(index) => {
+                _ = self.bucket.write_batch(&self.late.remove(index).encode(0))
             }
         }
     }
@@ -224,6 +255,12 @@ impl Cluster {
 
     pub fn has_ended(&self) -> bool {
         self.transactions.iter().all(|it| matches!(it.phase, Phase::Ended(_)))
+    }
+
+    /// Whether a second batch has landed before the manager has learned of the first.
+    pub fn has_pipelined(&self) -> bool {
+        let is_written = |(_, job): &(_, &Job)| matches!(job, Job::Landed(Input::BatchWritten(..)));
+        self.serving().any(|(_, manager)| manager.batches().filter(is_written).count() > 1)
     }
 
     pub fn has_taken_over(&self) -> bool {
@@ -307,7 +344,7 @@ impl Cluster {
         for effect in effects {
             let task = match &effect {
                 Effect::Yield => Task::Turns,
-                Effect::CommitJournal(_) => Task::CommitJournal,
+                Effect::WriteBatch(proposal) => Task::Batch(proposal.timestamp),
                 Effect::Writer(WriterJob::Write { .. } | WriterJob::Stage { .. }) => Task::Writer,
                 Effect::Apply(_) => Task::Applier,
                 Effect::Errand(Errand::WriteSteps(reserved, _)) => Task::Steps(reserved.timestamp),
@@ -360,16 +397,7 @@ impl Cluster {
         };
         let landed = match effect {
             Effect::Yield => return self.step(number, Input::Yielded),
-            Effect::CommitJournal(JournalJob::Write(proposal)) => {
-                let write = Box::new(proposal.encode(0));
-                let version = match self.bug {
-                    Some(Bug::BatchIsReportedBeforeItLands) => {
-                        Some(self.bucket.version(slots::of(write.slot.timestamp)))
-                    }
-                    _ => self.bucket.write_batch(&write),
-                };
-                version.map(|version| Input::BatchWritten(write, version))
-            }
+            Effect::WriteBatch(proposal) => self.write_batch(proposal),
             Effect::Writer(WriterJob::Write { write, .. }) => {
                 self.bucket.write_head(&write).then_some(Input::HeadWritten)
             }
@@ -405,6 +433,9 @@ impl Cluster {
     }
 
     fn report(&mut self, number: usize, input: Input) {
+        if let Input::BatchFailed(..) = input {
+            self.give_up_batches(number);
+        }
         let ends_round = matches!(input, Input::Applied { .. });
         self.step(number, input);
         if let Some(manager) = self.managers[number].as_ref().filter(|_| ends_round) {
@@ -412,6 +443,37 @@ impl Cluster {
             self.bucket.delete_redo(&obsolete);
             self.step(number, Input::RoundEnded(obsolete.len()));
         }
+    }
+
+    /// A batch has failed, so its task stops waiting for those behind it.
+    fn give_up_batches(&mut self, number: usize) {
+        let (bug, manager, mut late) = (self.bug, self.manager(number), Vec::new());
+        for job in manager.jobs.values_mut() {
+            if let Job::Begun(Effect::WriteBatch(proposal)) = job {
+                late.push(proposal.clone());
+                *job = Job::Landed(Input::BatchFailed(proposal.clone(), PASSING));
+            }
+        }
+        if bug == Some(Bug::GatesAreTrustedAfterAFailure) {
+            manager.core.assume_closed_gates();
+        }
+        self.late.extend(late);
+    }
+
+    /// Returns `None` if the manager finds that it has been replaced.
+    fn write_batch(&mut self, mut proposal: Proposal) -> Option<Input> {
+        proposal.gates.needs_own &= self.bug != Some(Bug::BatchIgnoresItsGate);
+        if !self.bucket.admits(&proposal) {
+            return proposal.gates.needs_own.then(|| Input::BatchFailed(proposal, PASSING));
+        }
+        let write = Box::new(proposal.encode(0));
+        let version = match self.bug {
+            Some(Bug::BatchIsReportedBeforeItLands) => {
+                self.bucket.version(slots::of(write.slot.timestamp))
+            }
+            _ => self.bucket.write_batch(&write),
+        };
+        Some(Input::BatchWritten(write, version))
     }
 
     fn stop(&mut self, number: usize) {

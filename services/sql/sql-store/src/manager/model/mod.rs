@@ -3,7 +3,8 @@
 //! The core, the records that it writes and their recovery are the shipped code. `bucket` stands for
 //! the storage, `cluster` for the tasks around the core and the takeover, and `transaction` for the
 //! nodes. A write lands in one step, and its manager learns of that in another. A replaced manager may
-//! never act again, which is its death, or act at any later time, which is a pause.
+//! never act again, which is its death, or act at any later time, which is a pause. Batches in flight
+//! land in any order, and one that was given up may land at any later time.
 //!
 //! How rows reach their shards is one step here. The models in `proof/models` take that apart.
 
@@ -13,6 +14,7 @@ mod transaction;
 
 use cluster::{Bug, Cluster, Step};
 use stateright::{Checker, Model, Property};
+use std::collections::BTreeSet;
 use transaction::Size::{self, Large, Small};
 
 const SAFE: &str = "no update is lost, and answers and snapshots agree with what is durable";
@@ -48,8 +50,12 @@ impl Model for Case {
     fn properties(&self) -> Vec<Property<Case>> {
         let mut properties = vec![Property::always(SAFE, |_, it: &Cluster| it.check().is_ok())];
         if self.bug.is_none() {
+            properties.push(Property::always(LIVE, |_, it: &Cluster| {
+                it.has_ended() || !it.steps().is_empty()
+            }));
+        }
+        if self.bug.is_none() && self.faults > 0 {
             properties.extend([
-                Property::always(LIVE, |_, it: &Cluster| it.has_ended() || !it.steps().is_empty()),
                 Property::sometimes("all commit across a takeover", |case: &Case, it: &Cluster| {
                     it.has_taken_over() && it.commits().len() == case.transactions.len()
                 }),
@@ -57,6 +63,13 @@ impl Model for Case {
                     it.has_ended() && it.commits().len() < case.transactions.len()
                 }),
             ]);
+        }
+        let small = self.transactions.iter().filter(|(_, size)| *size == Small);
+        if self.bug.is_none() && BTreeSet::from_iter(small.map(|(key, _)| key)).len() > 1 {
+            properties.push(Property::sometimes(
+                "two batches land before the first is published",
+                |_, it: &Cluster| it.has_pipelined(),
+            ));
         }
         properties
     }
@@ -98,6 +111,14 @@ fn deep_three_commits_are_right_after_any_fault() {
     check(&[(0, Large), (1, Small), (1, Small)], 1);
 }
 
+/// A batch that overtakes another fails without any fault, and those behind it are given up.
+#[test]
+#[ignore = "deep tier"]
+fn deep_batches_in_flight_are_right_in_any_order() {
+    check(&[(0, Small), (1, Small), (2, Small)], 0);
+    check(&[(0, Large), (1, Small), (2, Small)], 0);
+}
+
 #[test]
 #[ignore = "deep tier"]
 fn deep_two_commits_are_right_after_any_two_faults() {
@@ -114,8 +135,17 @@ fn the_checker_finds_deliberate_bugs() {
         (Bug::SuccessorDoesNotAwaitTheLease, &[(0, Small), (0, Small)]),
         (Bug::SuccessorForgetsTheStoredLocks, &[(0, Large), (0, Small)]),
         (Bug::BatchIsReportedBeforeItLands, &[(0, Small), (0, Small)]),
+        (Bug::GatesAreTrustedAfterAFailure, &[(0, Small), (1, Small)]),
     ] {
         let checker = Case { transactions, faults: 1, bug: Some(bug) }.checker().spawn_dfs().join();
         assert!(checker.discovery(SAFE).is_some(), "{bug:?} is not found");
     }
+}
+
+#[test]
+fn the_checker_finds_a_gap_if_a_batch_is_not_conditional_on_its_predecessor() {
+    let (transactions, bug) = (&[(0, Small), (1, Small)], Some(Bug::BatchIgnoresItsGate));
+    let checker = Case { transactions, faults: 0, bug }.checker().spawn_dfs().join();
+    let path = checker.discovery(SAFE).expect("the gap is found");
+    assert_eq!(path.last_state().check(), Err(bucket::GAP));
 }
