@@ -9,6 +9,7 @@ use crate::backoff::Tries;
 use crate::task::locked;
 use crate::word::Word;
 use crate::world::Pending;
+use base::KeyRange;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,6 +19,7 @@ use std::sync::{Arc, Mutex};
 pub struct Transaction {
     db: Database,
     state: Arc<Mutex<State>>,
+    is_first_run: bool,
 }
 
 #[derive(Debug, Default)]
@@ -27,6 +29,8 @@ struct State {
     writes: BTreeMap<(Bucket, Bytes), Write>,
     /// How many requests read `keys`. What a single request read was true together.
     key_requests: usize,
+    /// Whether some of `keys` were not read but [assumed](Transaction::assume).
+    has_assumptions: bool,
 }
 
 impl Transaction {
@@ -141,6 +145,27 @@ impl Transaction {
         let found = state.keys.entry(place).or_insert(found);
         if version_of(found.as_ref()) == version { Ok(()) } else { Err(Error::Conflict) }
     }
+
+    /// Takes a key to be as an earlier read has `found` it, which saves a request. The transaction
+    /// depends on that as on any read. A repeated run assumes nothing, since the key may be what
+    /// has changed. Returns whether the transaction now depends on this version of the key.
+    pub fn assume(&self, bucket: &Bucket, key: impl Word, found: Option<Versioned>) -> bool {
+        if !self.is_first_run {
+            return false;
+        }
+        let (version, mut state) = (version_of(found.as_ref()), locked(&self.state));
+        state.has_assumptions = true;
+        let known = state.keys.entry((bucket.clone(), key.into_bytes())).or_insert(found);
+        version_of(known.as_ref()) == version
+    }
+
+    /// Whether it has read no range, and all keys that it has read or written are among `keys`.
+    /// If those are the keys of one shard, its commit is one log entry and takes no locks.
+    pub fn lies_within(&self, bucket: &Bucket, keys: &KeyRange) -> bool {
+        let state = locked(&self.state);
+        let mut places = state.keys.keys().chain(state.writes.keys());
+        state.ranges.is_empty() && places.all(|(of, key)| of == bucket && keys.contains(key))
+    }
 }
 
 impl State {
@@ -159,7 +184,8 @@ impl State {
 
     /// The request that ends the transaction, unless there is nothing to write or to check.
     fn into_commit(self) -> Option<Commit> {
-        if self.writes.is_empty() && self.ranges.is_empty() && self.key_requests <= 1 {
+        let is_one_read = self.ranges.is_empty() && self.key_requests <= 1 && !self.has_assumptions;
+        if self.writes.is_empty() && is_one_read {
             return None;
         }
         let keys = self.keys.into_iter();
@@ -178,7 +204,7 @@ pub(super) fn writes_of(
     db: &Database,
     fill: impl FnOnce(&Transaction),
 ) -> BTreeMap<(Bucket, Bytes), Write> {
-    let txn = Transaction { db: db.clone(), state: Arc::default() };
+    let txn = Transaction { db: db.clone(), state: Arc::default(), is_first_run: true };
     fill(&txn);
     std::mem::take(&mut locked(&txn.state).writes)
 }
@@ -192,13 +218,15 @@ where
     F: Future<Output = Result<T, E>>,
     E: From<Error>,
 {
-    let mut tries = Tries::new(&*db.world, db.timeout);
+    let (mut tries, mut is_first_run) = (Tries::new(&*db.world, db.timeout), true);
     loop {
-        let txn = Transaction { db: db.with_timeout(tries.time_left()), state: Arc::default() };
+        let within_time = db.with_timeout(tries.time_left());
+        let txn = Transaction { db: within_time, state: Arc::default(), is_first_run };
         let result = work(txn.clone()).await;
         if finish(db, txn, result.is_ok(), &mut tries).await? {
             return result;
         }
+        is_first_run = false;
     }
 }
 
