@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 impl Store {
-    /// Suspends collection for `time`, or ends the hold with this number if `time` is zero. If a
+    /// Keeps published blobs for `time`, or ends the hold with this number if `time` is zero. If a
     /// backup's hold expires too early, its reads fail; they are never wrong.
     pub async fn hold(&self, number: u64, time: Duration) -> Result<(), Error> {
         let key = &key(catalog::HOLD, BlobId(number.into()));

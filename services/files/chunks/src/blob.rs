@@ -28,7 +28,7 @@ pub struct Extent {
 }
 
 /// How a chunk is protected against the loss of nodes. It is written `3` or `4+2`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Redundancy {
     /// How many fragments are needed to read a chunk. With one, every fragment is a copy.
     data: u8,

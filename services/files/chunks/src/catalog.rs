@@ -3,10 +3,10 @@
 //! | key | value |
 //! | --- | --- |
 //! | `b` blob | the [`Row`] of a referenced blob |
-//! | `u` blob | the [`Row`] of a blob that is being written or awaits collection |
+//! | `u` blob | the [`Row`] of a blob that is a spare, is being written or awaits collection |
 //! | `r` random | blobs that have each lost a reference, which the collector has yet to count |
 //! | `q` random | the same in a standby, where the primary's counts hold until the promotion |
-//! | `h` number | a hold: nothing is collected while one exists |
+//! | `h` number | a hold: no blob that was published is collected while one exists |
 //! | `m` | the marker, which is written before the first blob |
 //! | `i` | a random name of the cluster, for the labels of disks |
 //! | `g` label | the [generation](crate::generation) of a disk |

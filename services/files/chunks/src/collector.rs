@@ -20,12 +20,15 @@ pub async fn collect(store: &Store) -> Result<(), Error> {
     while count_releases(store).await? {}
     let all = Range::prefix(&[catalog::UNREFERENCED]).limit(BATCH);
     let mut page = store.0.db.range(&CHUNKS, &all).await?;
-    // The holds are read after the rows, so a blob that a backup's snapshot has is seen as held.
-    while let Some((last, _)) = page.last().cloned()
-        && !is_held(store).await?
-    {
-        let unused = without_pinned(store, page).await?;
-        delete(store, &unused).await?;
+    while let Some((last, _)) = page.last().cloned() {
+        // The holds are read after the rows, so a blob that a backup's snapshot has is seen as held.
+        if is_held(store).await? {
+            // No backup needs a blob that was never published, and its row would hold up a drain.
+            page.retain(|(_, value)| Row::decode(value.clone()).is_ok_and(|row| row.size == 0));
+        }
+        if !page.is_empty() {
+            delete(store, &without_pinned(store, page).await?).await?;
+        }
         page = store.0.db.range(&CHUNKS, &all.clone().after(last)).await?;
     }
     Ok(())

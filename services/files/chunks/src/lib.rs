@@ -8,8 +8,8 @@
 //! Fragments never change, so they need no consensus and bypass the write-ahead log. A blob's life
 //! is a series of transactions on its row, and no step depends on a clock:
 //!
-//! 1. A [`Writer`] pins the blob in its node's memory, writes the row as *unreferenced*, and then
-//!    sends fragments until a quorum of each chunk is synced.
+//! 1. A node pins the blob in its memory and writes the row as *unreferenced*, usually ahead of the
+//!    upload. A [`Writer`] then sends fragments until a quorum of each chunk is synced.
 //! 2. The caller [publishes](Written::publish) it in the transaction that stores its own manifest.
 //!    That fails if the row is gone.
 //! 3. [`Store::share`] and [`Store::release`] count references. At zero it is unreferenced again.
@@ -22,6 +22,7 @@
 //! | `blob` | IDs, redundancy, and the geometry of chunks and fragments |
 //! | `catalog` | the rows, and the transactions that count references |
 //! | `writer`, `reader`, `erasure` | the paths of the bytes |
+//! | `spares` | records the rows of new blobs, a few ahead of the uploads |
 //! | `transfer` | how a fragment gets from its node to a reader, and who verifies it |
 //! | `placement` | chooses nodes by zone and free space |
 //! | `locations` | which nodes store a range of bytes |
@@ -54,6 +55,7 @@ mod reader;
 mod rebalance;
 mod repair;
 mod safety;
+mod spares;
 mod standby;
 mod store;
 pub mod testing;

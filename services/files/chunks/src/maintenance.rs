@@ -13,7 +13,7 @@ use crate::rebalance::{self, Rebalancer};
 use crate::repair::Pass;
 use crate::store::Store;
 use crate::volumes::Volumes;
-use crate::{Error, collector, generation, locked};
+use crate::{Error, collector, generation, locked, spares};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ where
 async fn poll(store: Store) {
     store.poll().await;
     while tick(&store).await {
-        store.poll().await;
+        spares::discard_outdated(&store, &store.poll().await);
     }
 }
 

@@ -82,6 +82,18 @@ pub fn situation(nodes: &[Node]) -> u64 {
     base::checksum::hash64(&out.finish(), 0)
 }
 
+/// A hash of all that decides which nodes a new blob may get.
+pub fn choices(nodes: &[Node]) -> u64 {
+    let mut out = Writer::new();
+    for node in nodes {
+        out.u64(node.member.id);
+        out.bool(node.member.draining);
+        out.bool(node.room() > 0);
+        out.blob(node.member.zone.as_bytes());
+    }
+    base::checksum::hash64(&out.finish(), 0)
+}
+
 /// A hash of who the members are, and which of them are draining.
 pub fn membership<'a>(members: impl IntoIterator<Item = &'a Member>) -> u64 {
     let mut out = Writer::new();

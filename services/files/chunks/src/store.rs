@@ -8,6 +8,7 @@ use crate::generation::{self, Generations};
 use crate::label;
 use crate::message::{DiskStatus, Health, NodeStatus, Request, Response};
 use crate::placement::{Node, membership, situation};
+use crate::spares::Spares;
 use crate::{Error, Reader, Writer, locked, maintenance, repair, transfer};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -67,8 +68,9 @@ pub(crate) struct Shared {
     pub options: Options,
     configured: Vec<DiskOptions>,
     disks: OnceCell<Arc<Disks>>,
-    /// How many readers and writers on this node use each blob.
+    /// How many readers, writers and spares on this node use each blob.
     pins: Mutex<BTreeMap<BlobId, usize>>,
+    pub spares: Spares,
     /// The answers to the last poll.
     statuses: Mutex<BTreeMap<u64, NodeStatus>>,
     /// Blobs whose rows may no longer assign fragments to this node.
@@ -115,6 +117,7 @@ impl Store {
             configured: disks,
             disks: OnceCell::new(),
             pins: Mutex::default(),
+            spares: Spares::default(),
             statuses: Mutex::default(),
             to_sweep: Mutex::default(),
             health: Mutex::default(),
@@ -135,7 +138,7 @@ impl Store {
     /// Begins a new blob.
     pub async fn writer(&self, redundancy: Redundancy) -> Result<Writer, Error> {
         self.activate();
-        Writer::begin(self, self.new_id().await?, redundancy).await
+        Writer::begin(self, redundancy).await
     }
 
     /// Fails with [`Error::Full`] if most data directories are down to their reserve. Call it
@@ -435,7 +438,7 @@ impl Store {
     }
 
     /// A random number spreads the rows over shards, and the time makes a repeat less likely still.
-    async fn new_id(&self) -> Result<BlobId, Error> {
+    pub(crate) async fn new_id(&self) -> Result<BlobId, Error> {
         let time = self.0.db.time().await?.as_nanos() as u64;
         Ok(BlobId(u128::from(self.0.db.random()) << 64 | u128::from(time)))
     }

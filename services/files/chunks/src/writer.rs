@@ -3,14 +3,14 @@
 use crate::blob::{BlobId, Extent, Fragment, FragmentId, Redundancy};
 use crate::catalog::{self, CHUNKS, Row};
 use crate::message::{Request, Response};
-use crate::placement::{self, Node, membership};
+use crate::placement::{self, Node};
 use crate::store::{Pin, Store};
-use crate::{Error, erasure, locked};
+use crate::{Error, collector, erasure, locked, spares};
 use base::Random;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use handle::db::Transaction;
+use handle::db::{self, Transaction, Versioned};
 use handle::{Later, Pending, Task};
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -34,23 +34,36 @@ const QUORUM_POLL: Duration = Duration::from_millis(25);
 /// A blob that is being written. If it is dropped, the collector removes what it wrote.
 pub struct Writer {
     target: Arc<Target>,
+    /// Ends before the second chunk is sent.
+    check: Option<Check>,
+    /// What the check has found.
+    stored_row: Option<Versioned>,
     buffer: Vec<u8>,
     size: u64,
     chunks: u32,
     in_flight: VecDeque<Task<Result<(), Error>>>,
 }
 
+/// A read of the blob's row that runs beside its first chunk. The collector takes a node's spares
+/// while that node counts as dead, which must not fail the uploads that begin afterwards.
+struct Check {
+    row: Task<Result<Option<Versioned>, db::Error>>,
+    first_chunk: Option<Bytes>,
+}
+
 /// A blob whose bytes are durable. It is collected unless it is published before this is dropped.
 pub struct Written {
     target: Arc<Target>,
+    /// The unreferenced row, if it has been read.
+    stored_row: Option<Versioned>,
     size: u64,
 }
 
 /// Where a blob goes. Chunks in flight share it, so the blob stays pinned until they are done.
 pub(crate) struct Target {
     store: Store,
-    id: BlobId,
-    row: Row,
+    pub id: BlobId,
+    pub row: Row,
     quorum: usize,
     /// Whether the cluster should have had nodes for more slots.
     is_short: bool,
@@ -60,26 +73,20 @@ pub(crate) struct Target {
 }
 
 impl Writer {
-    pub(crate) async fn begin(
-        store: &Store,
-        id: BlobId,
-        redundancy: Redundancy,
-    ) -> Result<Writer, Error> {
-        store.write_marker().await?;
+    pub(crate) async fn begin(store: &Store, redundancy: Redundancy) -> Result<Writer, Error> {
         await_quorum(store, redundancy).await;
-        let target = loop {
-            let (nodes, mut row) = (candidates(store).await, Row::new(redundancy, 0));
-            place(&nodes, &mut row, store.0.db.random())?;
-            let target = Arc::new(Target::new(store, id, row, nodes.len()));
-            let key = catalog::key(catalog::UNREFERENCED, id);
-            store.0.db.set(&CHUNKS, key, target.row.encode()).await?;
-            // Once this node reports that another is draining, repair must find every row that was
-            // placed without that knowledge. Otherwise that node could be removed with the blob.
-            if membership(&store.members().await) == membership(nodes.iter().map(|it| &it.member)) {
-                break target;
-            }
-        };
-        Ok(Writer { target, buffer: Vec::new(), size: 0, chunks: 0, in_flight: VecDeque::new() })
+        let target = Arc::new(spares::take(store, redundancy).await?);
+        let (db, key) = (store.0.db.clone(), catalog::key(catalog::UNREFERENCED, target.id));
+        let row = store.0.db.spawn(async move { db.get(&CHUNKS, key).await });
+        Ok(Writer {
+            target,
+            check: Some(Check { row, first_chunk: None }),
+            stored_row: None,
+            buffer: Vec::new(),
+            size: 0,
+            chunks: 0,
+            in_flight: VecDeque::new(),
+        })
     }
 
     /// Appends bytes. It waits while too many are in flight.
@@ -95,7 +102,7 @@ impl Writer {
             bytes = later;
             if self.buffer.len() == chunk_bytes {
                 self.wait_until((WINDOW_BYTES / chunk_bytes).max(2) - 1).await?;
-                self.send();
+                self.send_buffer().await?;
                 self.buffer.reserve_exact(chunk_bytes);
             }
         }
@@ -106,19 +113,49 @@ impl Writer {
     pub fn finish(mut self) -> Later<Result<Written, Error>> {
         Box::pin(async move {
             if !self.buffer.is_empty() {
-                self.send();
+                self.send_buffer().await?;
             }
+            self.end_check().await?;
             self.wait_until(0).await?;
             let Writer { size, chunks, .. } = self;
             let expected = Row { size, ..self.target.row.clone() }.chunks();
             assert_eq!(chunks, expected, "readers would expect other chunks of {size} bytes");
-            Ok(Written { target: self.target, size: self.size })
+            Ok(Written { target: self.target, stored_row: self.stored_row, size })
         })
     }
 
-    fn send(&mut self) {
+    async fn send_buffer(&mut self) -> Result<(), Error> {
+        let bytes = Bytes::from(std::mem::take(&mut self.buffer));
+        match &mut self.check {
+            Some(check) if self.chunks == 0 => check.first_chunk = Some(bytes.clone()),
+            _ => self.end_check().await?,
+        }
+        self.send(bytes);
+        Ok(())
+    }
+
+    /// If the blob's row has been collected, the upload begins again with a new blob.
+    fn end_check(&mut self) -> Pending<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let Some(Check { row, first_chunk }) = self.check.take() else { return Ok(()) };
+            self.stored_row = row.await?;
+            if self.stored_row.is_some() {
+                return Ok(());
+            }
+            let store = self.target.store.clone();
+            let new = spares::record_one(&store, self.target.row.redundancy).await?;
+            let old = std::mem::replace(&mut self.target, Arc::new(new));
+            if let Some((write, bytes)) = self.in_flight.pop_front().zip(first_chunk) {
+                store.0.db.spawn(old.sweep_after(write));
+                self.chunks = 0;
+                self.send(bytes);
+            }
+            Ok(())
+        })
+    }
+
+    fn send(&mut self, bytes: Bytes) {
         let (target, chunk) = (Arc::clone(&self.target), self.chunks);
-        let bytes = std::mem::take(&mut self.buffer).into();
         let write = async move { target.write_chunk(chunk, bytes).await };
         self.in_flight.push_back(self.target.store.0.db.spawn(write));
         self.chunks += 1;
@@ -147,6 +184,9 @@ impl Written {
             let placed = row.nodes.iter().flatten().count();
             assert!(placed >= *quorum, "blob {id} is published on {placed} nodes, not {quorum}");
             let unreferenced = catalog::key(catalog::UNREFERENCED, *id);
+            if self.stored_row.is_some() {
+                txn.assume(&CHUNKS, &unreferenced, self.stored_row.clone());
+            }
             if txn.get(&CHUNKS, &unreferenced).await? != Some(row.encode()) {
                 let why = "the upload was collected while its node was unreachable; send it again";
                 return Err(Error::Unavailable(why.into()));
@@ -177,6 +217,13 @@ impl Target {
         let is_short = placed < row.redundancy.slots_wanted(nodes);
         let (lagging, _pin) = (Mutex::default(), store.pin(vec![id]));
         Target { store: store.clone(), id, row, quorum, is_short, lagging, _pin }
+    }
+
+    /// Has the nodes forget what a write stores for a blob that the collector has finished with.
+    async fn sweep_after(self: Arc<Self>, write: Task<Result<(), Error>>) {
+        drop(write.await);
+        let owners = self.row.owners().map(|node| (node, vec![self.id]));
+        collector::request_sweeps(&self.store, owners.collect()).await;
     }
 
     /// Returns once no node is alive that has a slot besides the `stored` ones.

@@ -5,6 +5,7 @@ mod mistakes;
 mod outages;
 mod safety;
 mod simulation;
+mod spares;
 mod transfer;
 mod world;
 

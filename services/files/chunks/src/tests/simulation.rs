@@ -1,9 +1,9 @@
 //! Stores in the simulator, whose faults make transactions fail or leave their outcome unknown,
-//! while the stores' disks lose power and one of them rots.
+//! while the stores' disks lose power, one of them rots, and nodes are wrongly taken for dead.
 //! `UNDERPIN_SEEDS` says in how many worlds.
 
 use super::{bytes, drain};
-use crate::testing::MemoryCluster;
+use crate::testing::{MemoryCluster, references};
 use crate::{BlobId, Error, Extent, Health, Options, Store};
 use base::Random;
 use base::codec::{Reader, Writer};
@@ -108,7 +108,12 @@ async fn world(dbs: Vec<Database>) -> Result<(), String> {
     while db.now() < Duration::from_secs(SECONDS) {
         let node = 1 + random.u64() % 3;
         cluster.start(db_of(node), node, cluster.disk(node).after_crash(random));
-        db.sleep(Duration::from_millis(random.u64() % 1_500)).await;
+        db.sleep(Duration::from_millis(random.u64() % 1_000)).await;
+        // The collector takes its spares and uploads, and it goes on with them.
+        let suspect = 2 + random.u64() % 2;
+        cluster.set_alive(suspect, false);
+        db.sleep(Duration::from_millis(random.u64() % 500)).await;
+        cluster.set_alive(suspect, true);
         cluster.disk(2).corrupt(random);
     }
     for worker in workers {
@@ -139,6 +144,11 @@ async fn world(dbs: Vec<Database>) -> Result<(), String> {
         Box::pin(std::future::ready(used == 0))
     };
     until(&db, "empty disks", is_empty).await?;
+    let has_no_rows = || -> Later<bool> {
+        let db = db.clone();
+        Box::pin(async move { references(&db).await == Ok(Some(Default::default())) })
+    };
+    until(&db, "the collection of all rows", has_no_rows).await?;
     (1..=3).for_each(|node| cluster.kill(node));
     Ok(())
 }
