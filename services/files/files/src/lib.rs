@@ -90,12 +90,12 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let settings = context.settings();
-    let namespace = Namespace {
-        db: context.database().clone(),
-        chunks: peers::start_store(context, settings::store_options(settings))?,
-        redundancy: settings.choice("redundancy").parse()?,
-        events: namespace::events::Events::new(context.database(), context.metrics()),
-    };
+    let namespace = Namespace::new(
+        context.database().clone(),
+        peers::start_store(context, settings::store_options(settings))?,
+        settings.choice("redundancy").parse()?,
+        namespace::events::Events::new(context.database(), context.metrics()),
+    );
     let metrics = metrics::Metrics::start(context, &namespace.chunks);
     health::register(context, &namespace);
     usage::register(context, &namespace);

@@ -1,9 +1,10 @@
 //! Creates, changes and deletes buckets.
 //!
-//! Writes do not read the bucket's row in their transaction, because all writes to the bucket would
-//! then lock that one row. So a write can commit after its bucket was deleted. The writer looks
-//! afterwards, and undoes it. In case it fails before that, the deletion leaves a tombstone, by
-//! which a background task and the next creation of the bucket find such objects.
+//! A write's commit [checks its bucket](super::lookup) only if that adds no shard to it, because
+//! one shard would otherwise take part in all writes. So a write can commit after its bucket was
+//! deleted. The writer looks afterwards, and undoes it. In case it fails before that, the deletion
+//! leaves a tombstone, by which a background task and the next creation of the bucket find such
+//! objects.
 
 use super::quota::{self, OnDeletion, Tally};
 use super::rows::Row;
@@ -15,8 +16,9 @@ use handle::db::{Range, Transaction};
 const TOMBSTONE_MS: u64 = 3_600_000;
 
 impl Namespace {
+    /// A bucket, with every change that was acknowledged before this call.
     pub async fn bucket(&self, name: &str) -> Result<Option<Bucket>> {
-        let found = self.db.get(&FILES, bucket_key(name)).await?;
+        let found = self.bucket_reads.get(&self.db, &bucket_key(name)).await?;
         Ok(found.map(|found| Bucket::decode(found.value)).transpose()?)
     }
 
@@ -128,13 +130,12 @@ impl Namespace {
         Ok(())
     }
 
-    /// Call this after a write that may have created `key`. It undoes the write if the bucket was
-    /// deleted meanwhile. Either the deletion sees the key, or this sees the deletion.
+    /// Call this after a write without a fence that may have created `key`. It undoes the write if
+    /// the bucket was deleted meanwhile. Either the deletion sees the key, or this sees the deletion.
     pub(super) async fn confirm_bucket(&self, bucket: &Bucket, key: &str) -> Result<()> {
         if let Some(now) = self.bucket(&bucket.name).await? {
             // The write is in the new bucket, unless it was undone before that was created.
-            let why = "The bucket was deleted and created again during the request. Repeat it.";
-            return ensure(now.created_ms == bucket.created_ms, Code::ServiceUnavailable, why);
+            return bucket.ensure_same(&now);
         }
         let undo = |txn: Transaction| async move {
             if txn.get(&FILES, bucket_key(&bucket.name)).await?.is_none() {
@@ -148,6 +149,12 @@ impl Namespace {
 }
 
 impl Bucket {
+    /// Fails if the bucket that has this one's name `now` is a later one.
+    pub fn ensure_same(&self, now: &Bucket) -> Result<()> {
+        let why = "The bucket was deleted and created again during the request. Repeat it.";
+        ensure(now.created_ms == self.created_ms, Code::ServiceUnavailable, why)
+    }
+
     /// The error for creating a bucket that exists.
     pub fn exists() -> Error {
         Error::new(Code::BucketAlreadyOwnedByYou, "The bucket exists already.")

@@ -19,13 +19,16 @@ pub mod acl;
 mod buckets;
 pub mod count;
 pub mod events;
+mod first_shard;
 pub mod listing;
 pub mod lock;
+pub mod lookup;
 pub mod multipart;
 pub mod objects;
 pub mod quota;
 pub mod restore;
 pub mod rows;
+mod shared_reads;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -35,6 +38,7 @@ use bytes::Bytes;
 use chunks::{Redundancy, Store};
 use handle::db::{self, Database};
 pub use rows::{Bucket, Content, Head, Object, Part, Upload, VersionId, Versioning};
+use std::sync::Arc;
 pub use versions::Versions;
 
 /// The system bucket of buckets and objects.
@@ -48,9 +52,23 @@ pub struct Namespace {
     /// For buckets that name none.
     pub redundancy: Redundancy,
     pub events: events::Events,
+    /// What the request that uses this clone has [looked up](Namespace::look_up).
+    pub prefetched: Option<Arc<lookup::Prefetched>>,
+    bucket_reads: Arc<shared_reads::SharedReads>,
+    first_shard: Arc<first_shard::FirstShard>,
 }
 
 impl Namespace {
+    pub fn new(
+        db: Database,
+        chunks: Store,
+        redundancy: Redundancy,
+        events: events::Events,
+    ) -> Namespace {
+        let (bucket_reads, first_shard) = Default::default();
+        Namespace { db, chunks, redundancy, events, prefetched: None, bucket_reads, first_shard }
+    }
+
     /// The same namespace for deletions, which a full disk must not refuse.
     pub fn essential(&self) -> Namespace {
         Namespace { db: self.db.essential(), ..self.clone() }

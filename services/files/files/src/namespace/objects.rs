@@ -212,6 +212,7 @@ impl Namespace {
         let (last, written) = (object.extents().last().copied(), blob.map(Written::extent));
         assert_eq!(last, written, "an object must end with the blob that is published for it");
         let put = |txn: Transaction, tally: Tally| async move {
+            self.assume_head(&txn);
             let mut versions = Versions::load(self, &txn, bucket, key).await?.counted_by(&tally);
             let object = condition.admit(versions.current(), key, object.clone(), judge)?;
             if let Some(blob) = blob {
@@ -228,10 +229,13 @@ impl Namespace {
             {
                 versions.remove(dropped.version(), Bypass::Nothing).await?;
             }
-            Ok(stored)
+            Ok((stored, self.fence(&txn, bucket)))
         };
-        let stored = self.transact_in(bucket, put).await?;
-        self.confirm_bucket(bucket, key).await.map(|()| stored)
+        let (stored, is_fenced) = self.transact_in(bucket, put).await?;
+        if !is_fenced {
+            self.confirm_bucket(bucket, key).await?;
+        }
+        Ok(stored)
     }
 
     /// Stores `copy`, which names the blobs of the object that was found in `source` and has its
@@ -310,6 +314,7 @@ impl Namespace {
     ) -> Result<Vec<Result<Option<Object>>>> {
         let now_ms = self.now_ms().await?;
         let delete = |txn: Transaction, tally: Tally| async move {
+            self.assume_head(&txn);
             let keys = targets.iter().map(|it| head_key(&bucket.name, it.target.key));
             txn.get_many(&FILES, Vec::from_iter(keys)).await?;
             let mut results = Vec::new();
@@ -330,13 +335,19 @@ impl Namespace {
                     (Ok(()), None) => Ok(versions.delete().await?),
                 });
             }
-            Ok::<_, Error>(results)
-        };
-        let results = self.essential().transact_in(bucket, delete).await?;
-        for (Deletion { target, .. }, result) in targets.iter().zip(&results) {
-            if target.version.is_none() && matches!(result, Ok(Some(_))) {
-                self.confirm_bucket(bucket, target.key).await?;
+            let marked =
+                targets.iter().zip(&results).filter_map(|(Deletion { target, .. }, it)| {
+                    (target.version.is_none() && matches!(it, Ok(Some(_)))).then_some(target.key)
+                });
+            let mut unconfirmed = Vec::from_iter(marked);
+            if !unconfirmed.is_empty() && self.fence(&txn, bucket) {
+                unconfirmed.clear();
             }
+            Ok::<_, Error>((results, unconfirmed))
+        };
+        let (results, unconfirmed) = self.essential().transact_in(bucket, delete).await?;
+        for key in unconfirmed {
+            self.confirm_bucket(bucket, key).await?;
         }
         Ok(results)
     }

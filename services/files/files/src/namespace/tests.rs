@@ -22,8 +22,7 @@ async fn start(versioning: Versioning) -> (Namespace, Bucket, MemoryCluster) {
     let db = kit::testing::database();
     let cluster = MemoryCluster::new(&db, 1, chunks::Options::default());
     let events = events::Events::new(&db, &Default::default());
-    let namespace =
-        Namespace { db, events, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
+    let namespace = Namespace::new(db, cluster.store(1), "1".parse().unwrap(), events);
     namespace.create_bucket(Bucket { name: "b".into(), ..Bucket::default() }).await.unwrap();
     let bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
     (namespace, bucket, cluster)

@@ -56,6 +56,14 @@ pub struct Sink {
     charge: Charge,
 }
 
+/// A whole body, whose last bytes may have yet to reach the disks.
+pub struct Unsynced {
+    pub sink: Sink,
+    /// The digests that it must have.
+    pub md5: Option<[u8; 16]>,
+    pub checksum: Option<Checksum>,
+}
+
 /// Bytes that are durable or inline, and that no row names yet.
 pub struct Received {
     pub md5: [u8; 16],
@@ -103,13 +111,13 @@ impl Expected {
         })
     }
 
-    /// Reads a body into `sink`, and fails unless it has the declared length and digests.
+    /// Reads a body into `sink`, and fails unless it has the declared length and SHA-256.
     pub async fn receive(
         self,
         api: &Api,
         body: Option<StreamingBlob>,
         mut sink: Sink,
-    ) -> Result<Received> {
+    ) -> Result<Unsynced> {
         let mut body = body.map_or_else(Body::empty, Body::from);
         let mut sha256 = self.sha256.as_ref().map(|_| Algorithm::Sha256.hasher());
         let mut left = self.length;
@@ -133,8 +141,20 @@ impl Expected {
             let value = header(&trailers, &algorithm.header()).ok_or_else(missing)?;
             expected = Some(Checksum::parse(algorithm, value)?);
         }
-        let received = sink.finish().await?;
-        received.verify(self.md5, expected.as_ref()).map(|()| received)
+        Ok(Unsynced { sink, md5: self.md5, checksum: expected })
+    }
+}
+
+impl Unsynced {
+    pub fn is_inline(&self) -> bool {
+        self.sink.writer.is_none()
+    }
+
+    /// Waits until the bytes are durable, and fails unless they have their digests.
+    pub async fn finish(self) -> Result<Received> {
+        let received = self.sink.finish().await?;
+        check_md5(self.md5, received.md5)?;
+        check_checksum(self.checksum.as_ref(), received.checksum.as_ref()).map(|()| received)
     }
 }
 
@@ -192,7 +212,7 @@ impl Sink {
         Ok(())
     }
 
-    pub async fn finish(self) -> Result<Received> {
+    async fn finish(self) -> Result<Received> {
         let blob = match self.writer {
             Some(writer) => Some(writer.finish().await?),
             None => None,
@@ -207,12 +227,6 @@ impl Sink {
 }
 
 impl Received {
-    /// Fails unless the bytes have these digests.
-    pub fn verify(&self, md5: Option<[u8; 16]>, checksum: Option<&Checksum>) -> Result<()> {
-        check_md5(md5, self.md5)?;
-        check_checksum(checksum, self.checksum.as_ref())
-    }
-
     /// An object with these bytes and nothing else.
     pub fn object(&self) -> Object {
         let (checksum, content) = (self.checksum.clone(), self.content.clone());

@@ -39,6 +39,8 @@ mod sessions;
 mod summary;
 mod tags;
 pub mod time;
+#[cfg(test)]
+mod trips;
 mod unset;
 mod uploads;
 mod visit;

@@ -5,6 +5,7 @@ use super::download::stream;
 use super::visit::Visit;
 use super::{Answer, Api, header, locks, time};
 use crate::error::{Code, Error, Result, ensure};
+use crate::namespace::lookup::Intent;
 use crate::namespace::objects::Source;
 use crate::namespace::{Bucket, Object, VersionId, Versioning};
 use crate::rules::facts::Details;
@@ -20,14 +21,17 @@ const NODES: &str = "x-underpin-nodes";
 pub async fn get_object(api: &Api, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
     let GetObjectInput { bucket, key, version_id, range, part_number, .. } = &request.input;
     let (who, version) = (who(&request), version_id.as_deref());
-    let visit = api.visit(&who, bucket).await?;
+    let mut visit = api.visit_key(&who, bucket, key, intent(version)).await?;
     loop {
         let (object, source) = (find(&visit, key, version).await?, visit.source(key, version)?);
         let (range, mut headers) =
             describe(source.bucket, &object, &request.headers, range, part_number)?;
         locks::describe(&visit, key, &object, &mut headers);
         override_headers(&mut headers, &who, request.uri.query())?;
-        let Some(download) = api.namespace.open(source, &object, range).await? else { continue };
+        let Some(download) = api.namespace.open(source, &object, range).await? else {
+            visit.forget_head();
+            continue;
+        };
         let body = Some(stream(download, api.metrics.sent.clone()).await?);
         let metadata = Some(object.attributes.metadata.into_iter().collect());
         let output = GetObjectOutput { body, metadata, ..Default::default() };
@@ -40,9 +44,9 @@ pub async fn head_object(
     request: S3Request<HeadObjectInput>,
 ) -> Answer<HeadObjectOutput> {
     let HeadObjectInput { bucket, key, version_id, range, part_number, .. } = &request.input;
-    let who = who(&request);
-    let visit = api.visit(&who, bucket).await?;
-    let object = find(&visit, key, version_id.as_deref()).await?;
+    let (who, version) = (who(&request), version_id.as_deref());
+    let visit = api.visit_key(&who, bucket, key, intent(version)).await?;
+    let object = find(&visit, key, version).await?;
     let (range, mut headers) =
         describe(visit.bucket()?, &object, &request.headers, range, part_number)?;
     locks::describe(&visit, key, &object, &mut headers);
@@ -106,6 +110,11 @@ pub fn check_conditions(object: &Object, headers: &HeaderMap, prefix: &str) -> R
     }
     let differs = text("none-match").map(|list| !object.matches(&list.replace("W/", "")));
     Ok(differs.or_else(|| is_newer("modified-since")).unwrap_or(true))
+}
+
+/// A head has only the latest version, so a read of another does not prefetch it.
+fn intent(version: Option<&str>) -> Option<Intent> {
+    version.is_none().then_some(Intent::Read)
 }
 
 /// The bytes that a read asks for, and the headers of its answer.

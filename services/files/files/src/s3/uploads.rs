@@ -80,7 +80,8 @@ pub async fn upload_part(
     ensure(expected.algorithm.is_none_or(|it| Some(it) == algorithm), Code::InvalidRequest, why)?;
     api.namespace.check_quota(&bucket, Target::Part(name.id, number), expected.length).await?;
     let sink = Sink::new(api, upload.redundancy, false, algorithm).await?;
-    let part = store(api, name, number, expected.receive(api, input.body, sink).await?).await?;
+    let received = expected.receive(api, input.body, sink).await?.finish().await?;
+    let part = store(api, name, number, received).await?;
     let mut output = UploadPartOutput { e_tag: etag(&part), ..Default::default() };
     Checksum::fill(part.checksum.as_ref(), checksum_fields!(output));
     answer(output)

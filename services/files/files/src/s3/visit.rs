@@ -10,6 +10,7 @@ use super::{Api, reads};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
 use crate::namespace::events::{Creation, Origin};
+use crate::namespace::lookup::{Intent, Lookup, Prefetched};
 use crate::namespace::objects::Source;
 use crate::namespace::{Bucket, Namespace, Object, Versioning};
 use crate::rules::facts::{Details, Facts, Sent};
@@ -37,6 +38,7 @@ pub struct Visit<'a> {
     now_ms: u64,
     name: String,
     bucket: Option<Bucket>,
+    prefetched: Option<Arc<Prefetched>>,
     policy: Option<Policy>,
 }
 
@@ -62,8 +64,23 @@ impl Api {
 
     /// Identifies the client and reads a bucket, for several checks.
     pub(super) async fn visit(&self, who: &Credentials, name: &str) -> Result<Visit<'_>> {
+        self.visit_key(who, name, "", None).await
+    }
+
+    /// The same, and with an `intent` it reads the head of a key in the same round trip.
+    pub(super) async fn visit_key(
+        &self,
+        who: &Credentials,
+        name: &str,
+        key: &str,
+        intent: Option<Intent>,
+    ) -> Result<Visit<'_>> {
         let (caller, session) = self.identify(who).await?;
-        let visit = self.visit_as(caller, &who.arrival.connection, name).await?;
+        let lookup = match intent.filter(|_| check_key(key).is_ok()) {
+            Some(intent) => Box::pin(self.namespace.look_up(name, key, intent)).await?,
+            None => self.look_up_bucket(name).await?,
+        };
+        let visit = self.begin_visit(caller, &who.arrival.connection, name, lookup).await?;
         let (sent, request_id) = (who.arrival.sent.clone(), who.arrival.request_id);
         Ok(Visit { session, sent, request_id, ..visit })
     }
@@ -88,7 +105,20 @@ impl Api {
         connection: &Connection,
         name: &str,
     ) -> Result<Visit<'_>> {
-        let bucket = self.namespace.bucket(name).await?;
+        self.begin_visit(caller, connection, name, self.look_up_bucket(name).await?).await
+    }
+
+    async fn look_up_bucket(&self, name: &str) -> Result<Lookup> {
+        Ok(Lookup { bucket: self.namespace.bucket(name).await?, prefetched: None })
+    }
+
+    async fn begin_visit(
+        &self,
+        caller: Option<Caller>,
+        connection: &Connection,
+        name: &str,
+        Lookup { bucket, prefetched }: Lookup,
+    ) -> Result<Visit<'_>> {
         let policy = bucket.as_ref().and_then(|bucket| bucket.policy.as_ref());
         let mut policy = policy.map(|json| Policy::parse(json, Some(name))).transpose()?;
         let user = caller.as_ref().map(|caller| String::from_utf8_lossy(&caller.user).into_owned());
@@ -116,6 +146,7 @@ impl Api {
             name: name.to_owned(),
             policy,
             bucket,
+            prefetched,
         })
     }
 }
@@ -151,13 +182,21 @@ impl Visit<'_> {
     pub async fn find(&self, names: Names, key: &str, details: Details<'_>) -> Result<Object> {
         check_key(key)?;
         let source = self.source(key, details.version);
-        let found = match source {
-            Ok(source) => self.api.namespace.find(source).await?,
-            Err(_) => None,
+        let found = match (&source, &self.prefetched) {
+            (Ok(Source { version: None, .. }), Some(it)) if it.is_of(&self.name, key) => {
+                it.latest()?
+            }
+            (Ok(source), _) => self.api.namespace.find(*source).await?,
+            (Err(_), _) => None,
         };
         let details = Details { existing: found.as_ref(), ..details };
         self.check_names(names, key, details)?;
         reads::existing(found, source?)
+    }
+
+    /// Makes [`Visit::find`] read the key again, because its object has been replaced.
+    pub fn forget_head(&mut self) {
+        self.prefetched = None;
     }
 
     /// Whether a request names a version in a bucket that has never had any, and so means the object.
@@ -166,9 +205,10 @@ impl Visit<'_> {
         details.version.is_some() && self.bucket.as_ref().is_some_and(has_none)
     }
 
-    /// The namespace, whose events name this request.
+    /// The namespace, whose events name this request, and whose writes rely on what it has read.
     pub fn namespace(&self, creation: Creation) -> Namespace {
         let mut namespace = self.api.namespace.clone();
+        namespace.prefetched.clone_from(&self.prefetched);
         namespace.events.origin = Some(Arc::new(Origin {
             user: self.user.clone().unwrap_or_else(|| "Anonymous".into()),
             address: self.address.ip().to_canonical(),

@@ -3,7 +3,7 @@
 use super::access::{Credentials, DELETE, PUBLISH, Permission, READ, WRITE, who};
 use super::appends::Append;
 use super::attributes::{self, attributes_of};
-use super::body::{Expected, INLINE_BYTES_MAX, Received, Sink};
+use super::body::{self, Expected, INLINE_BYTES_MAX, Sink, Unsynced};
 use super::reads::{self, shown_version};
 use super::visit::Visit;
 use super::{Answer, Api, acls, answer, header, locks, time};
@@ -12,12 +12,14 @@ use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
 use crate::namespace::events::Creation;
 use crate::namespace::lock::Bypass;
+use crate::namespace::lookup::{Intent, Lookup};
 use crate::namespace::objects::{Condition, Deletion, Source};
 use crate::namespace::quota::Target;
 use crate::namespace::rows::Attributes;
 use crate::namespace::{Bucket, Content, Object};
 use crate::rules::facts::{Details, Stage};
 use axum::http::HeaderMap;
+use futures_util::future::join;
 use s3s::S3Request;
 use s3s::dto::{self, CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, ETag};
 use s3s::dto::{DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput};
@@ -41,7 +43,10 @@ pub async fn put_object(
     mut request: S3Request<PutObjectInput>,
 ) -> Answer<PutObjectOutput> {
     let (who, mut input) = (who(&request), std::mem::take(&mut request.input));
-    let visit = api.visit(&who, &input.bucket).await?;
+    // The key of a larger body is looked up once that body has arrived.
+    let is_small = body::declared_length(&request.headers).is_ok_and(|it| it <= INLINE_BYTES_MAX);
+    let intent = is_small.then_some(Intent::Write);
+    let visit = api.visit_key(&who, &input.bucket, &input.key, intent).await?;
     let attributes = admit_upload(&visit, &input.key, attributes_of!(input, who)?, None).await?;
     let expected =
         Expected::from_request(&request, input.content_md5.as_deref(), checksum_fields!(input))?;
@@ -60,9 +65,9 @@ pub async fn put_object(
     }
     let mut sink = Sink::new(api, redundancy, is_inline, expected.algorithm).await?;
     append.rewrite(api, &mut sink).await?;
-    let received = expected.receive(api, input.body, sink).await?;
-    let object = Object { attributes, ..append.finish(received.object()) };
-    let stored = store(&visit, &input.key, (object, &received), &condition, Creation::Put).await?;
+    let body = expected.receive(api, input.body, sink).await?;
+    let object = |content| Object { attributes, ..append.finish(content) };
+    let stored = store(&visit, &input.key, body, object, &condition, Creation::Put).await?;
     let size = input.write_offset_bytes.map(|_| stored.size() as i64);
     let mut output = PutObjectOutput {
         size,
@@ -147,22 +152,31 @@ pub fn admit_stored(
     visit.confirm(PUT, key, Details { requested: Some(stored), stage, ..Details::default() })
 }
 
-/// Turns the bytes of an upload into an object, and returns it as stored.
+/// Stores the object that `complete` makes of one with only the body, and returns it as stored.
 pub async fn store(
     visit: &Visit<'_>,
     key: &str,
-    (object, received): (Object, &Received),
+    body: Unsynced,
+    complete: impl FnOnce(Object) -> Object,
     condition: &Condition,
     creation: Creation,
 ) -> Result<Object> {
     let current;
-    let (namespace, mut bucket) = (visit.namespace(creation), visit.bucket()?);
-    if received.blob.is_some() {
+    let (mut namespace, mut bucket) = (visit.namespace(creation), visit.bucket()?);
+    let received = if body.is_inline() {
+        body.finish().await?
+    } else {
         // The body may have taken long. If versioning was enabled meanwhile, the old object stays.
-        current = namespace.bucket(&bucket.name).await?;
-        bucket = current.as_ref().ok_or_else(Bucket::missing)?;
-    }
-    let object = Object { modified_ms: namespace.now_ms().await?, ..object };
+        let lookup = namespace.look_up(&bucket.name, key, Intent::Write);
+        let (received, lookup) = Box::pin(join(body.finish(), lookup)).await;
+        let (received, Lookup { bucket: now, prefetched }) = (received?, lookup?);
+        current = now.ok_or_else(Bucket::missing)?;
+        // The client's permission was checked in the bucket that the request began with.
+        bucket.ensure_same(&current)?;
+        (bucket, namespace.prefetched) = (&current, prefetched);
+        received
+    };
+    let object = Object { modified_ms: namespace.now_ms().await?, ..complete(received.object()) };
     let judge = |key: &str, stored: &Attributes| admit_stored(visit, key, stored, None);
     namespace.put(bucket, key, &object, received.blob.as_ref(), condition, &judge).await
 }
@@ -256,7 +270,7 @@ pub async fn delete_object(
     request: S3Request<DeleteObjectInput>,
 ) -> Answer<DeleteObjectOutput> {
     let DeleteObjectInput { bucket, key, version_id, .. } = &request.input;
-    let visit = api.visit(&who(&request), bucket).await?;
+    let visit = api.visit_key(&who(&request), bucket, key, Some(Intent::Write)).await?;
     let deletion = admit_deletion(&visit, key, version_id, header(&request.headers, "if-match"))?;
     let namespace = visit.namespace(Creation::Put);
     let affected = namespace.delete(visit.bucket()?, &[deletion]).await?.swap_remove(0)?;

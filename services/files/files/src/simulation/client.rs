@@ -7,6 +7,7 @@ use super::shared::{bucket_name, expect, settings_of, version_of};
 use crate::error::{Code, Error, Result};
 use crate::namespace::listing::Query;
 use crate::namespace::lock::Bypass;
+use crate::namespace::lookup::{Intent, Lookup};
 use crate::namespace::multipart::{Completion, UploadName};
 use crate::namespace::objects::{Condition, Deletion, Source};
 use crate::namespace::quota::OnDeletion;
@@ -28,6 +29,8 @@ pub struct Client {
     shared: Arc<Shared>,
     round: usize,
     bucket: Bucket,
+    /// The key that was looked up beside the bucket. Most requests are for that one.
+    key: usize,
 }
 
 pub async fn work(namespace: Namespace, shared: Arc<Shared>) {
@@ -40,13 +43,20 @@ pub async fn work(namespace: Namespace, shared: Arc<Shared>) {
         };
         let Some(round) = round else { continue };
         let send = async {
-            let bucket = namespace.bucket(&bucket_name(round)).await?;
-            let bucket = bucket.ok_or_else(Bucket::missing)?;
-            let (namespace, shared) = (namespace.clone(), Arc::clone(&shared));
-            Client { namespace, shared, round, bucket }.send_any().await
+            let (key, shared) = (db.random() as usize % KEYS.len(), Arc::clone(&shared));
+            let (namespace, bucket) = look_up(&namespace, &bucket_name(round), KEYS[key]).await?;
+            Client { namespace, shared, round, bucket, key }.send_any().await
         };
         shared.judge(send.await);
     }
+}
+
+/// A bucket, and the namespace for a request that has looked up a key in it.
+async fn look_up(namespace: &Namespace, name: &str, key: &str) -> Result<(Namespace, Bucket)> {
+    let Lookup { bucket, prefetched } = namespace.look_up(name, key, Intent::Write).await?;
+    let mut namespace = namespace.clone();
+    namespace.prefetched = prefetched;
+    Ok((namespace, bucket.ok_or_else(Bucket::missing)?))
 }
 
 impl Client {
@@ -267,8 +277,8 @@ impl Client {
         let (namespace, name) = (&self.namespace, format!("c{}", self.shared.number()));
         let new = || Bucket { name: name.clone(), ..Bucket::default() };
         namespace.create_bucket(new()).await?;
-        let bucket = &namespace.bucket(&name).await?.ok_or_else(Bucket::missing)?;
-        let (object, blob) = self.receive(self.shared.body(Vec::new()), false).await?;
+        let (namespace, bucket) = &look_up(namespace, &name, "k").await?;
+        let (object, blob) = self.receive(self.shared.body(Vec::new()), self.draw(2) == 0).await?;
         let any = Condition::default();
         let put = namespace.put(bucket, "k", &object, blob.as_ref(), &any, &allow);
         let delete = async {
@@ -300,7 +310,13 @@ impl Client {
 
     async fn find(&self, place: Place) -> Result<Option<Object>> {
         let began = self.now();
-        let found = self.namespace.find(self.source(place)).await?;
+        let found = match place {
+            (key, None) if self.draw(2) == 0 => {
+                let lookup = self.namespace.look_up(&self.bucket.name, KEYS[key], Intent::Read);
+                lookup.await?.prefetched.ok_or_else(Bucket::missing)?.latest()?
+            }
+            _ => self.namespace.find(self.source(place)).await?,
+        };
         self.note_read(Request::Read(place), began, found.as_ref());
         Ok(found)
     }
@@ -375,7 +391,7 @@ impl Client {
     }
 
     fn any_key(&self) -> usize {
-        self.draw(KEYS.len())
+        if self.draw(2) == 0 { self.key } else { self.draw(KEYS.len()) }
     }
 
     fn any_place(&self) -> Place {

@@ -4,7 +4,7 @@ use base::KeyRange;
 use bytes::Bytes;
 use handle::db::log::LogBackend;
 use handle::db::{Backend, Bucket, Changes, Commit, Error, Memory, Page, Position};
-use handle::db::{Version, Versioned, Write};
+use handle::db::{Shard, Version, Versioned, Write};
 use handle::{Later, World};
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,6 +62,13 @@ impl Backend for Lossy {
         time: Duration,
     ) -> Reply<Page> {
         self.memory.scan_backward(bucket, keys, limit, time)
+    }
+
+    /// A node's map may be outdated, so any answer must be harmless.
+    fn shards(&self, _: Bucket, keys: KeyRange, _: Duration) -> Reply<Vec<Shard>> {
+        let end = Some(Bytes::from(["o", "p", "w", "w"][self.world.random() as usize % 4]));
+        let keys = keys.and(&KeyRange { start: Bytes::new(), end });
+        Box::pin(std::future::ready(Ok(vec![Shard { keys, leader: Some(1), bytes: 0 }])))
     }
 
     fn position(&self, bucket: Bucket, keys: KeyRange, time: Duration) -> Reply<Position> {

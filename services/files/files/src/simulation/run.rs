@@ -121,7 +121,7 @@ impl Run {
 
     fn namespace(&self, node: u64, db: Database) -> Namespace {
         let events = Events::new(&db, &Default::default());
-        Namespace { db, events, chunks: self.cluster.store(node), redundancy: self.redundancy }
+        Namespace::new(db, self.cluster.store(node), self.redundancy, events)
     }
 
     /// Gives the clients a new bucket whenever the last one has had enough requests.

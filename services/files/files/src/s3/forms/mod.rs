@@ -7,7 +7,7 @@ mod policy;
 mod reader;
 
 use super::access::{self, Credentials};
-use super::body::{self, INLINE_BYTES_MAX, Received, Sink};
+use super::body::{self, INLINE_BYTES_MAX, Sink, Unsynced};
 use super::front::Arrival;
 use super::visit::Visit;
 use super::{Api, attributes, header, reads, replay, screen, sessions, tags, writes};
@@ -85,11 +85,10 @@ pub async fn serve(
     let redirect = redirect(&fields)?;
     ensure(size_min <= *sizes.end(), Code::EntityTooLarge, TOO_LARGE)?;
     api.namespace.check_quota(bucket, Target::Object(&key), size_min).await?;
-    let received = receive(&visit, &mut reader, &fields, sizes).await?;
+    let body = receive(&visit, &mut reader, &fields, sizes).await?;
     let condition = Condition::default();
-    let object = Object { attributes, ..received.object() };
-    let stored =
-        writes::store(&visit, &key, (object, &received), &condition, Creation::Post).await?;
+    let object = |content| Object { attributes, ..content };
+    let stored = writes::store(&visit, &key, body, object, &condition, Creation::Post).await?;
     Ok(answer(&fields, redirect, [&location, &bucket.name, &key], &stored))
 }
 
@@ -166,7 +165,7 @@ async fn receive(
     reader: &mut Reader,
     fields: &Fields,
     sizes: RangeInclusive<u64>,
-) -> Result<Received> {
+) -> Result<Unsynced> {
     let mut given = Algorithm::ALL.map(|algorithm| fields.get(&algorithm.header()).cloned());
     let checksum = Checksum::take(given.each_mut())?;
     let checksum = checksum.map(|it| Checksum::parse(it.algorithm, &it.value)).transpose()?;
@@ -196,8 +195,7 @@ async fn receive(
     }
     let why = "The file is smaller than the form's policy allows.";
     ensure(size >= *sizes.start(), Code::EntityTooSmall, why)?;
-    let received = sink.finish().await?;
-    received.verify(md5, checksum.as_ref()).map(|()| received)
+    Ok(Unsynced { sink, md5, checksum })
 }
 
 /// Where the browser is to go afterwards.
