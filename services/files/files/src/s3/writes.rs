@@ -3,7 +3,7 @@
 use super::access::{Credentials, DELETE, PUBLISH, Permission, READ, WRITE, who};
 use super::appends::Append;
 use super::attributes::{self, attributes_of};
-use super::body::{self, Expected, INLINE_BYTES_MAX, Sink, Unsynced};
+use super::body::{self, Expected, INLINE_BYTES_MAX, Received, Sink, Unsynced};
 use super::reads::{self, shown_version};
 use super::visit::Visit;
 use super::{Answer, Api, acls, answer, header, locks, time};
@@ -16,7 +16,7 @@ use crate::namespace::lookup::{Intent, Lookup};
 use crate::namespace::objects::{Condition, Deletion, Source};
 use crate::namespace::quota::Target;
 use crate::namespace::rows::Attributes;
-use crate::namespace::{Bucket, Content, Object};
+use crate::namespace::{Bucket, Content, Namespace, Object};
 use crate::rules::facts::{Details, Stage};
 use axum::http::HeaderMap;
 use futures_util::future::join;
@@ -24,12 +24,15 @@ use s3s::S3Request;
 use s3s::dto::{self, CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, ETag};
 use s3s::dto::{DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput};
 use s3s::dto::{PutObjectInput, PutObjectOutput};
+use std::time::Duration;
 
 pub const PUT: Permission = (WRITE, "s3:PutObject");
 pub const PUT_TAGS: Permission = (WRITE, "s3:PutObjectTagging");
 pub const PUT_ACL: Permission = (PUBLISH, "s3:PutObjectAcl");
 /// How many keys of DeleteObjects share a transaction. Delete markers move rows of up to 16 KiB.
 const DELETES_AT_ONCE: usize = 100;
+/// How old the bucket's settings may be when an upload's bytes have become durable.
+const LOOKUP_LASTS: Duration = Duration::from_millis(50);
 
 /// The object that a copy reads.
 pub struct Original<'a> {
@@ -167,18 +170,32 @@ pub async fn store(
         body.finish().await?
     } else {
         // The body may have taken long. If versioning was enabled meanwhile, the old object stays.
-        let lookup = namespace.look_up(&bucket.name, key, Intent::Write);
-        let (received, lookup) = Box::pin(join(body.finish(), lookup)).await;
-        let (received, Lookup { bucket: now, prefetched }) = (received?, lookup?);
-        current = now.ok_or_else(Bucket::missing)?;
+        let (received, lookup) =
+            Box::pin(finish_and_look_up(&namespace, bucket, key, body)).await?;
+        current = lookup.bucket.ok_or_else(Bucket::missing)?;
         // The client's permission was checked in the bucket that the request began with.
         bucket.ensure_same(&current)?;
-        (bucket, namespace.prefetched) = (&current, prefetched);
+        (bucket, namespace.prefetched) = (&current, lookup.prefetched);
         received
     };
     let object = Object { modified_ms: namespace.now_ms().await?, ..complete(received.object()) };
     let judge = |key: &str, stored: &Attributes| admit_stored(visit, key, stored, None);
     namespace.put(bucket, key, &object, received.blob.as_ref(), condition, &judge).await
+}
+
+/// Looks up an upload's key while its last bytes are synced, and again if that has taken long.
+async fn finish_and_look_up(
+    namespace: &Namespace,
+    bucket: &Bucket,
+    key: &str,
+    body: Unsynced,
+) -> Result<(Received, Lookup)> {
+    let look_up = || namespace.look_up(&bucket.name, key, Intent::Write);
+    let timed = async { (look_up().await, namespace.db.now()) };
+    let (received, (lookup, answered_at)) = join(body.finish(), timed).await;
+    let (received, lookup) = (received?, lookup?);
+    let is_recent = namespace.db.now() < answered_at + LOOKUP_LASTS;
+    Ok((received, if is_recent { lookup } else { look_up().await? }))
 }
 
 /// A copy shares its source's blobs, unless it needs another redundancy or checksum.

@@ -220,3 +220,16 @@ async fn an_upload_sees_what_has_happened_while_its_body_arrived() {
     let (status, ()) = join(node.send(slow_put("late", LARGE)), meanwhile(replace_bucket)).await;
     assert_eq!((status, node.count_rows("o").await), (StatusCode::SERVICE_UNAVAILABLE, 0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_sees_versioning_that_was_enabled_while_its_bytes_were_slow_to_sync() {
+    let node = Node::start(None).await;
+    // Without the rows of its spares, the node has to write the body twice.
+    node.nearby.db.delete_range(&chunks::CHUNKS, &Range::prefix("u")).await.unwrap();
+    let enable = async {
+        sleep(5 * TRIP / 2).await;
+        node.enable_versioning().await;
+    };
+    assert_eq!(join(node.send(put("warm", LARGE)), enable).await.0, StatusCode::OK);
+    assert_eq!(node.count_rows("v").await, 1, "the replaced object is kept");
+}
