@@ -23,6 +23,7 @@ mod fold;
 mod found;
 mod fragment;
 mod frames;
+mod guess;
 pub(crate) mod index_trial;
 mod join;
 mod json_table;
@@ -60,6 +61,7 @@ use crate::session::Environment;
 use cursor::Advance;
 pub(crate) use cursor::Cursor;
 pub use fragment::serve_fragments;
+pub(crate) use guess::load_guessed_row;
 pub(crate) use run::{Interleaved, Measured, Run};
 pub use spool::{Spool, Spooled};
 

@@ -185,7 +185,7 @@ impl<'a> Run<'a> {
 
     /// Makes every warning an error, and returns the context that the caller must put back. It is
     /// for evaluations that the result does not need, and that are given up if they fail.
-    pub(super) fn begin_trial(&mut self) -> Context {
+    pub fn begin_trial(&mut self) -> Context {
         let mut trial = self.cx.quiet();
         (trial.clock, trial.strict) = (self.cx.clock, true);
         trial.collation = self.cx.collation;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use sql_types::{Error, Result, Value};
 
 use super::editor::{Change, Editor, Image};
+use super::guessed_locks::{self, Action};
 use super::ids::Ids;
 use super::values::Place;
 use super::{Assignment, BATCH_ROWS, OWN, StoredRow, TableWriter, safe_updates};
@@ -90,6 +91,10 @@ impl ChangePlan {
         if self.deletes {
             run.deletes_from = self.targets.iter().map(|it| it.first).collect();
         }
+        // In autocommit, the locks of index entries usually travel with the commit.
+        if !run.settings.is_autocommit {
+            self.take_guessed_locks(run).await?;
+        }
         let (matched, changed) = self.find_and_write(run).await?;
         if self.deletes {
             return Ok(Outcome { affected_rows: changed, ..Outcome::default() });
@@ -106,6 +111,24 @@ impl ChangePlan {
     pub fn may_write_early(&self) -> bool {
         let assigns_late = |it| !self.deletes && self.assigns_late(it);
         self.targets.iter().any(|it| it.may_interleave || assigns_late(it))
+    }
+
+    /// Saves a request if the statement changes one row by its primary key, and does nothing else.
+    async fn take_guessed_locks(&self, run: &mut Run<'_>) -> Result<()> {
+        let ([target], Operator::Scan(scan)) = (&self.targets[..], &self.node.operator) else {
+            return Ok(());
+        };
+        let own = target.writer.own();
+        let action =
+            if self.deletes { Action::Delete } else { Action::Update(&target.assignments) };
+        let is_plain = !self.joins
+            && !self.has_limit
+            && !self.runs_programs(target)
+            && target.writer.view_checks.is_empty();
+        if is_plain && scan.finds_one_row() && action.is_worth_guessing(own) {
+            Box::pin(guessed_locks::take(own, scan, action, run)).await?;
+        }
+        Ok(())
     }
 
     /// Returns how many rows were found, and how many were changed.

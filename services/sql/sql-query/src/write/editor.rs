@@ -131,6 +131,13 @@ impl<'c> Change<'c> {
         primary.map(|key| (PRIMARY, key)).into_iter().chain(entries)
     }
 
+    /// Returns the keys that it locks besides that of the old row, in the order of its request.
+    pub fn keys_to_lock(self, target: &Target) -> impl Iterator<Item = Bytes> {
+        let entries = self.entries(target).flat_map(|(_, old, new)| old.into_iter().chain(new));
+        let row = self.new_key().cloned().into_iter();
+        row.chain(self.log_keys(target)).chain(entries.map(|entry| entry.key.clone()))
+    }
+
     /// Returns the keys that note the change for a [rebuild](super::rebuild) of the table.
     fn log_keys(self, target: &Target) -> impl Iterator<Item = Bytes> {
         let rows = self.old.map(|old| &old.row.key).into_iter().chain(self.new_key());
@@ -333,13 +340,13 @@ impl<'w> Editor<'w> {
                 // The search for a duplicate would lock a hidden row, and show that it exists.
                 run.session.topics()?.authorize_offset(&new.row.values)?;
             }
-            locked.extend(change.new_key().filter(|_| needs_locks).cloned());
-            locked.extend(change.log_keys(target));
+            match needs_locks {
+                true => locked.extend(change.keys_to_lock(target)),
+                false => locked.extend(change.log_keys(target)),
+            }
             // A new row id cannot exist.
             read.extend(change.new_key().filter(|_| !target.layout.has_row_ids()).cloned());
             for (index, old, new) in change.entries(target) {
-                let entries = old.into_iter().chain(new).filter(|_| needs_locks);
-                locked.extend(entries.map(|entry| entry.key.clone()));
                 let checked = old.filter(|_| !is_complete(target, index)).into_iter();
                 let checked = checked.chain(new.filter(|new| may_clash(target, index, old, new)));
                 read.extend(checked.filter(|entry| entry.unique).map(|entry| entry.key.clone()));

@@ -11,6 +11,7 @@ mod change;
 mod editor;
 mod finder;
 mod foreign;
+mod guessed_locks;
 mod ids;
 mod insert;
 mod insert_select;

@@ -127,8 +127,9 @@ impl Holder {
         locked(&self.state).deferred = None;
     }
 
-    pub fn has_deferred(&self) -> bool {
-        locked(&self.state).deferred.is_some()
+    /// The version that the deferred locks expect, if it has any.
+    pub fn deferred_catalog_version(&self) -> Option<u64> {
+        locked(&self.state).deferred.as_ref().map(|it| it.locks.catalog_version)
     }
 
     /// Succeeds if no lock has been lost, and returns the state that the manager has applied.

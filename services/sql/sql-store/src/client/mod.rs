@@ -14,6 +14,7 @@ mod node;
 mod node_calls;
 mod owner;
 mod placement;
+mod points;
 mod read_ahead;
 mod reserve;
 mod route;
@@ -24,6 +25,7 @@ mod store;
 mod tail;
 mod timeouts;
 mod transaction;
+mod unlocked;
 mod versions;
 mod writers;
 

@@ -5,9 +5,9 @@ use crate::client::events::EventEncoder;
 use crate::client::holder::Holder;
 use crate::client::node::{Client, Pin};
 use crate::client::owner::Owner;
-use crate::client::tail::Value;
+use crate::client::points::{self, Caching};
 use crate::client::timeouts::{self, WhileHeld};
-use crate::client::{commit, snapshots, versions};
+use crate::client::{commit, snapshots};
 use crate::layout::feed::gaps::{self, Gap};
 use crate::layout::{self, BUCKET, HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
@@ -298,7 +298,10 @@ impl Transaction {
         mode: Mode,
         wait: Wait,
     ) -> Result<Vec<Locked>> {
-        let are_locked = self.lock(keys, mode, wait).await?;
+        let are_locked = match wait {
+            Wait::Skip => self.lock(keys, mode, wait).await?,
+            _ => self.read_beside(keys, self.lock(keys, mode, wait)).await?,
+        };
         let locked = keys.iter().zip(&are_locked).filter(|(_, is_locked)| **is_locked);
         let locked = Vec::from_iter(locked.map(|(key, _)| key.clone()));
         let mut values = self.get_many(&locked, View::Newest).await?.into_iter();
@@ -429,7 +432,7 @@ impl Transaction {
     /// Takes the locks on those names now, unless a request has.
     pub async fn take_deferred_locks(&self) -> Result<()> {
         let holder = self.state().holder.clone();
-        match holder.filter(|holder| holder.has_deferred()) {
+        match holder.filter(|holder| holder.deferred_catalog_version().is_some()) {
             Some(holder) => self.confirm(&holder).await,
             None => Ok(()),
         }
@@ -684,6 +687,23 @@ impl Transaction {
         state.newest_read = state.newest_read.max(timestamp);
     }
 
+    /// The timestamp up to which a read by key may use cached ranges. Their rows seem to be as new as
+    /// the range's read, and must not make [`Transaction::has_read_past`] true for a timestamp that
+    /// the transaction asks about. Under READ COMMITTED, that can be any.
+    pub(crate) fn ranges_until(&self, view: View) -> Option<u64> {
+        match (view, self.0.isolation) {
+            (View::Snapshot, _) => Some(u64::MAX),
+            (View::Newest, Isolation::ReadCommitted) => None,
+            (View::Newest, _) => Some(self.snapshot_taken().map_or(u64::MAX, |it| it.timestamp)),
+        }
+    }
+
+    /// The version of the catalog that its deferred locks expect, until a request has taken them.
+    pub(crate) fn deferred_catalog_version(&self) -> Option<u64> {
+        let holder = self.state().holder.clone();
+        holder?.deferred_catalog_version()
+    }
+
     /// Ends the transaction if the result says so.
     pub(crate) fn note<T>(&self, result: Result<T>) -> Result<T> {
         if let Err(error) = &result
@@ -701,41 +721,20 @@ impl Transaction {
         values: &mut [Option<Option<Bytes>>],
         snapshot: Option<Arc<Pin>>,
     ) -> Result<()> {
-        let (client, is_newest) = (&self.0.session.client, snapshot.is_none());
-        let pin = match snapshot {
-            Some(pin) => pin,
-            None => Box::pin(self.pin_newest(keys.iter().map(|it| Target::key(it)))).await?.into(),
+        let (pin, view) = match snapshot {
+            Some(pin) => (pin, View::Snapshot),
+            None => {
+                let read = keys.iter().map(|it| Target::key(it));
+                (Box::pin(self.pin_newest(read)).await?.into(), View::Newest)
+            }
         };
-        let (timestamp, mut newest, mut missing) = (pin.snapshot.timestamp, 0, Vec::new());
-        let mut take = |value: Value| {
-            newest = value.timestamp.max(newest);
-            value.bytes
-        };
-        {
-            let tail = locked(&client.tail);
-            for (key, value) in keys.iter().zip(&mut *values).filter(|(_, value)| value.is_none()) {
-                *value = tail.get(key, timestamp, !is_newest).map(&mut take);
-                missing.extend(value.is_none().then(|| key.clone()));
-            }
-        }
-        if !missing.is_empty() {
-            let found = Box::pin(async {
-                let stored = versions::newest(&client.db, &missing).await?;
-                versions::resolve(client, &missing, stored, &pin).await
-            });
-            let found = found.await?;
-            if !is_newest || keys.len() <= KEYS_KEPT_MAX {
-                let mut tail = locked(&client.tail);
-                missing.iter().zip(&found).for_each(|(key, it)| tail.keep(key, it, timestamp));
-            }
-            for (value, found) in values.iter_mut().filter(|value| value.is_none()).zip(found) {
-                *value = Some(take(found));
-            }
-        }
-        if is_newest {
+        let keeps = view == View::Snapshot || keys.len() <= KEYS_KEPT_MAX;
+        let caching = Caching { ranges_until: self.ranges_until(view), keeps };
+        let newest = points::read(&self.0.session.client, keys, values, &pin, caching).await?;
+        if view == View::Newest {
             self.note_read(newest);
         }
-        pin.check().await
+        Ok(())
     }
 
     async fn confirm(&self, holder: &Holder) -> Result<()> {

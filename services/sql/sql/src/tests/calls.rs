@@ -1,5 +1,6 @@
 //! The requests that statements need, and what becomes of those that travel with others.
 
+use super::constraints::cluster::Nodes;
 use super::{engine, run, session};
 use kit::testing::Cluster;
 use sql_engine::session::Session;
@@ -9,6 +10,12 @@ use tokio::time::sleep;
 const TABLE: &str = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, k INT, c INT, KEY (k));
     INSERT INTO t VALUES (1, 1, 0), (2, 2, 0), (3, 3, 0)";
 const APPEND: &str = "INSERT INTO t (k) VALUES (7)";
+/// The statements of sysbench's transaction.
+const READ_WRITE: &str = "BEGIN; SELECT c FROM t WHERE id = 1; SELECT SUM(k) FROM t WHERE id <= 3;
+    UPDATE t SET k = k + 1 WHERE id = 1; UPDATE t SET c = 5 WHERE id = 2;
+    DELETE FROM t WHERE id = 3; INSERT INTO t VALUES (3, 9, 9); COMMIT";
+/// Gives a node a snapshot, from which it then guesses the locks of index entries.
+const BEGIN_AND_READ: &str = "BEGIN; SELECT * FROM t WHERE id = 1";
 /// Longer than the shards take to get a commit.
 const APPLIED: Duration = Duration::from_secs(15);
 
@@ -47,19 +54,93 @@ async fn beside(
 #[tokio::test(start_paused = true)]
 async fn usual_statements_make_few_calls_to_the_manager() {
     let (_cluster, near, mut far) = pair().await;
-    let read_write = "BEGIN; SELECT c FROM t WHERE id = 1; SELECT SUM(k) FROM t WHERE id < 3;
-        UPDATE t SET k = k + 1 WHERE id = 1; UPDATE t SET c = 5 WHERE id = 2;
-        DELETE FROM t WHERE id = 3; INSERT INTO t VALUES (3, 9, 9); COMMIT";
     for (text, expected) in [
         (APPEND, 2),
         ("UPDATE t SET k = k + 1 WHERE id = 1", 2),
         ("BEGIN; UPDATE t SET c = 1 WHERE id = 1; COMMIT", 2),
         ("BEGIN; INSERT INTO t (k) VALUES (7); COMMIT", 3),
-        (read_write, 8),
+        (READ_WRITE, 6),
     ] {
         let before = calls(&near);
         run(&mut far, text).await.unwrap();
         assert_eq!(calls(&near) - before, expected, "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_waits_for_no_read_that_a_cache_has_or_that_can_run_beside_its_lock() {
+    const READ_MS: u128 = 5;
+    const CALL_MS: u128 = 2 * READ_MS;
+    let nodes = Nodes::with_delays(base::Random::new(1), false, |_| READ_MS as u64);
+    let (mut near, _stopped) = (nodes.session(1).await, nodes.stop_sampling().await);
+    run(&mut near, &format!("{TABLE}, (100, 0, 0), (200, 0, 0)")).await.unwrap();
+    sleep(APPLIED).await;
+    let mut far = nodes.session(2).await;
+    run(&mut far, "BEGIN; SELECT SUM(k) FROM t WHERE id <= 3").await.unwrap();
+    for (text, expected_ms) in [
+        ("UPDATE t SET k = k + 1 WHERE id = 1", CALL_MS),
+        ("DELETE FROM t WHERE id = 3", CALL_MS),
+        ("UPDATE t SET c = 5 WHERE id = 100", CALL_MS),
+        ("UPDATE t SET k = 5 WHERE id = 200", READ_MS + CALL_MS),
+    ] {
+        let began = tokio::time::Instant::now();
+        run(&mut far, text).await.unwrap();
+        assert_eq!(began.elapsed().as_millis(), expected_ms, "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_has_guessed_wrong_locks_and_changes_the_right_entries() {
+    let (_cluster, mut near, mut far) = pair().await;
+    for (write, locked, expected) in [
+        ("UPDATE t SET k = k + 1 WHERE id = 1", 51, "2 2\n3 3\n52 1"),
+        ("UPDATE t SET k = k + 1 WHERE id = 1", 103, "2 2\n3 3\n103 1"),
+        ("DELETE FROM t WHERE id = 1", 153, "2 2\n3 3"),
+    ] {
+        run(&mut far, BEGIN_AND_READ).await.unwrap();
+        run(&mut near, "UPDATE t SET k = k + 50 WHERE id = 1").await.unwrap();
+        run(&mut far, write).await.unwrap();
+        let read = format!("SELECT id FROM t FORCE INDEX (k) WHERE k = {locked} FOR UPDATE");
+        beside((&mut near, &read), (&mut far, "COMMIT")).await.unwrap();
+        let entries = run(&mut near, "SELECT k, id FROM t FORCE INDEX (k) ORDER BY k").await;
+        assert_eq!(entries.unwrap(), expected, "{write}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_guessed_lock_is_not_waited_for_and_is_not_taken_without_need() {
+    let (_cluster, mut near, mut far) = pair().await;
+    let lock_entries = "SELECT id FROM t FORCE INDEX (k) WHERE k IN (1, 11) FOR UPDATE NOWAIT";
+    let update = "UPDATE t SET k = k + 10 WHERE id = 1";
+    // The row's holder would deadlock with a writer that locked the entries first.
+    run(&mut near, "BEGIN; SELECT * FROM t WHERE id = 1 FOR UPDATE").await.unwrap();
+    run(&mut far, BEGIN_AND_READ).await.unwrap();
+    beside((&mut far, update), (&mut near, &format!("{lock_entries}; COMMIT"))).await.unwrap();
+
+    // The row does not match, so it keeps its entry, and gets no other.
+    run(&mut far, &format!("ROLLBACK; {BEGIN_AND_READ}; {update} AND c = 7")).await.unwrap();
+    let new_entry = "SELECT id FROM t FORCE INDEX (k) WHERE k = 11 FOR UPDATE NOWAIT";
+    assert_eq!(run(&mut near, new_entry).await.unwrap(), "");
+
+    // The entries of the row as it was are locked, and those of the row as it is are free.
+    run(&mut far, &format!("ROLLBACK; {BEGIN_AND_READ}")).await.unwrap();
+    let moved = format!("UPDATE t SET k = 50 WHERE id = 1; BEGIN; {lock_entries}");
+    run(&mut near, &moved).await.unwrap();
+    let updated = run(&mut far, &format!("{update}; SELECT k FROM t WHERE id = 1")).await;
+    assert_eq!(updated.unwrap(), "60");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_guess_leaves_no_effect_and_no_warning() {
+    let (_cluster, _near, mut far) = pair().await;
+    for (text, expected) in [
+        ("SET @n = 0; UPDATE t SET k = (@n := @n + 1) WHERE id = 1; SELECT @n", "1"),
+        ("SET @n = 0; DELETE FROM t WHERE id = 1 AND (@n := @n + 1); SELECT @n", "1"),
+        ("UPDATE IGNORE t SET k = '7 up' WHERE id = 1; SELECT @@warning_count", "1"),
+    ] {
+        let result = run(&mut far, &format!("{BEGIN_AND_READ}; {text}")).await;
+        assert_eq!(result.unwrap(), expected, "{text}");
+        run(&mut far, "ROLLBACK").await.unwrap();
     }
 }
 

@@ -132,14 +132,14 @@ impl Tail {
 
     /// What a key holds at a snapshot, if that is known without the shards.
     ///
-    /// A value from a cached range does not tell when it was written, so it serves only a reader that
-    /// `may_use_ranges` because it does not ask.
-    pub fn get(&self, key: &[u8], timestamp: u64, may_use_ranges: bool) -> Option<Value> {
+    /// A value from a cached range may be older than its timestamp says. It is used only if that
+    /// timestamp is at most `ranges_until`.
+    pub fn get(&self, key: &[u8], timestamp: u64, ranges_until: Option<u64>) -> Option<Value> {
         self.check_known(timestamp);
         let own = self.versions.get(key).and_then(|versions| visible(versions, timestamp));
         own.cloned()
             .or_else(|| self.rows.get(key, timestamp))
-            .or_else(|| may_use_ranges.then(|| self.ranges.get(key, timestamp))?)
+            .or_else(|| self.ranges.get(key, timestamp.min(ranges_until?)))
             .or_else(|| self.ends.contains(key).then(Value::default))
     }
 

@@ -21,14 +21,24 @@ pub struct Nodes {
 struct Delaying {
     world: Arc<dyn World>,
     random: Arc<Mutex<Random>>,
+    delay_ms: fn(&mut Random) -> u64,
 }
 
 impl Nodes {
     /// With `spills`, locks move to files at once, so that a large statement gets a lease.
     pub fn start(random: Random, spills: bool) -> Nodes {
+        // A few delays last so long that another session can run a whole statement meanwhile.
+        Nodes::with_delays(random, spills, |random| {
+            let ms_max = if random.chance(1, 8) { 40 } else { 2 };
+            random.between(0, ms_max)
+        })
+    }
+
+    pub fn with_delays(random: Random, spills: bool, delay_ms: fn(&mut Random) -> u64) -> Nodes {
         let (random, memory) = (Arc::new(Mutex::new(random)), OnceLock::new());
         let cluster = Cluster::with_databases(3, move |_, world| {
-            let world: Arc<dyn World> = Arc::new(Delaying { world, random: Arc::clone(&random) });
+            let random = Arc::clone(&random);
+            let world: Arc<dyn World> = Arc::new(Delaying { world, random, delay_ms });
             let memory = memory.get_or_init(|| Memory::new(Arc::clone(&world)));
             Database::new(Arc::clone(&world), Arc::new(memory.on(world)))
         });
@@ -72,14 +82,11 @@ impl World for Delaying {
     }
 
     /// Each message between nodes, and each request to the bucket, begins with a sleep of no time.
-    /// A few of those last so long that another session can run a whole statement meanwhile.
     fn sleep(&self, time: Duration) -> Later<()> {
         if !time.is_zero() {
             return self.world.sleep(time);
         }
-        let mut random = locked(&self.random);
-        let ms_max = if random.chance(1, 8) { 40 } else { 2 };
-        self.world.sleep(Duration::from_millis(random.between(0, ms_max)))
+        self.world.sleep(Duration::from_millis((self.delay_ms)(&mut locked(&self.random))))
     }
 
     fn spawn(&self, task: Later<()>) {

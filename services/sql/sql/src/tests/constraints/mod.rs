@@ -9,7 +9,7 @@
 
 mod cases;
 mod checker;
-mod cluster;
+pub mod cluster;
 mod schema;
 mod statements;
 mod workload;
