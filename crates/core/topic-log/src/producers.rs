@@ -2,7 +2,7 @@
 
 use crate::codec::structs;
 use crate::machine::{Effects, Table};
-use crate::request::{Aborted, Marker, Producer, Rejection};
+use crate::request::{Aborted, LENT_PRODUCERS, Marker, Producer, Rejection};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A repeat of one of a producer's last batches is recognised. Kafka's clients rely on five.
@@ -176,7 +176,7 @@ impl Producers {
         }
     }
 
-    /// Forgets idle producers, and returns the greatest of their ids.
+    /// Forgets idle producers, and returns the greatest of their ids that was not lent.
     pub fn forget_idle(&mut self, now_ms: u64, effects: &mut Effects) -> Option<u64> {
         let mut greatest = None;
         while let Some(&(used_ms, id)) = self.idle.first()
@@ -185,7 +185,7 @@ impl Producers {
             let open = self.take(id, 0).open;
             assert_eq!(open, None, "producer {id} is forgotten within a transaction");
             effects.delete(Table::Producers, id);
-            greatest = greatest.max(Some(id));
+            greatest = greatest.max(Some(id).filter(|id| !LENT_PRODUCERS.contains(id)));
         }
         greatest
     }

@@ -9,6 +9,9 @@ pub const BODY_BYTES_MAX: usize = (16 << 20) + (128 << 10);
 pub const READ_BYTES_MAX: usize = 2 << 20;
 /// The most logs that one set can have.
 pub const PARTITIONS_MAX: u32 = 4_096;
+/// The producer ids that nodes lend to clients without one. Such a producer never resumes after a
+/// pause, so forgetting it does not let unknown producers begin with any sequence number.
+pub const LENT_PRODUCERS: std::ops::Range<u64> = 5 << 61..6 << 61;
 
 /// The name of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

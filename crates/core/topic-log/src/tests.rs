@@ -57,6 +57,14 @@ fn a_forgotten_producer_may_continue_with_any_sequence_number() {
 }
 
 #[test]
+fn a_new_producer_must_begin_with_0_after_a_lent_id_was_forgotten() {
+    let log = &mut MemoryLog::default();
+    offset(log, &by(LENT_PRODUCERS.start, 0, 0, None)).unwrap();
+    log.write(8 * 24 * 3_600_000, &Write::Expire);
+    assert_eq!(offset(log, &by(6, 0, 2, None)), Err(Rejection::OutOfSequence { expected: 0 }));
+}
+
+#[test]
 fn late_markers_and_late_batches_do_not_touch_the_next_transaction() {
     let log = &mut MemoryLog::default();
     offset(log, &by(1, 0, 0, Some(1))).unwrap();
