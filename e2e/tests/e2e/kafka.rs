@@ -57,6 +57,14 @@ fn deep_a_produce_request_waits_as_long_as_its_timeout() {
 }
 
 #[test]
+#[ignore = "deep tier"]
+fn deep_five_batches_in_flight_keep_their_order_when_the_leader_is_killed() {
+    let brokers = Brokers::start(3);
+    let pids = Vec::from_iter(brokers.servers.ids().iter().map(u32::to_string));
+    succeed(brokers.python("in_flight.py").env("UNDERPIN_PIDS", pids.join(",")));
+}
+
+#[test]
 fn a_topic_keeps_its_quota() {
     let brokers = Brokers::start(1);
     let rules = ["ACL", "SETUSER", "tenant", "on", ">secret", "%S~topics:*:topic-*"];

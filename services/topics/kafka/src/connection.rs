@@ -1,8 +1,8 @@
 //! One client's connection.
 //!
 //! Answers leave in the order of the requests. Produce requests run side by side, so that a
-//! producer's partitions share one sync; only the batches of one partition wait for each other. Any
-//! other request waits for those before it, and runs alone.
+//! producer's batches share syncs; those of one partition keep their order in a [`topics::Pipeline`].
+//! Any other request waits for those before it, and runs alone.
 //!
 //! A request beyond its user's quota is served, as in Kafka. Its answer has a throttle time, during
 //! which nothing more is read.
@@ -10,7 +10,7 @@
 //! A node that is cut off from the majority closes its connections. No error code makes every
 //! client refresh its metadata and leave, but a lost connection does.
 
-use crate::api::{self, Call, Reading, produce::Order};
+use crate::api::{self, Call, Reading, produce::Pipelines};
 use crate::broker::Broker;
 use crate::frames::{Frame, Frames};
 use crate::sasl::Login;
@@ -74,7 +74,7 @@ struct Session {
     throttle: Duration,
     frames: Frames,
     producing: VecDeque<Task<Answer>>,
-    order: Order,
+    pipelines: Pipelines,
     reading: Reading,
 }
 
@@ -91,7 +91,7 @@ pub async fn serve(broker: Arc<Broker>, stream: Box<dyn Stream>, connection: Con
         throttle: Duration::ZERO,
         frames: Frames::new(connection.client.clone()),
         producing: VecDeque::new(),
-        order: Order::default(),
+        pipelines: Pipelines::default(),
         reading: Reading::default(),
         broker,
         stream,
@@ -214,7 +214,7 @@ impl Session {
             }
         }
         if self.producing.is_empty() {
-            self.order = Order::default();
+            self.pipelines.shrink();
         }
         let answer = match header.api {
             Api::ApiVersions => header.answer(api::cluster::api_versions(header.is_supported)),
@@ -241,7 +241,7 @@ impl Session {
                     header,
                 };
                 if header.api == Api::Produce {
-                    let produce = api::produce::begin(call, request.body()?, &mut self.order);
+                    let produce = api::produce::begin(call, request.body()?, &mut self.pipelines)?;
                     let running = running.clone();
                     let produce = async move { running.scope(pin!(produce)).await };
                     self.producing.push_back(self.broker.db.spawn(produce));

@@ -9,6 +9,7 @@
 //! | `config` | a topic's configuration |
 //! | [`records`] | records, batches and their compression |
 //! | `partition` | producing to a partition and reading it |
+//! | `pipeline` | several batches of one connection in flight to a partition |
 //! | `sequences` | producers that outlive the deletion of their topic |
 //! | `groups` | consumer groups and their offsets |
 //! | [`sender`] | exactly-once delivery of the messages that wait in rows |
@@ -45,6 +46,7 @@ mod lag_history;
 pub mod outbox;
 mod partition;
 pub mod permissions;
+mod pipeline;
 mod probe;
 mod purge;
 pub mod queue;
@@ -69,6 +71,7 @@ pub use config::{
 pub use error::{Error, Result};
 pub use groups::{Group, Groups, Offset, Offsets, Owner};
 pub use partition::{Fetched, Partition};
+pub use pipeline::{Pipeline, Turn};
 pub use records::Record;
 pub use timestamps::CENTURY_MS;
 pub use topics::Topics;

@@ -48,6 +48,10 @@ impl Partition {
         &self.topic
     }
 
+    pub(crate) fn topics(&self) -> &Topics {
+        &self.topics
+    }
+
     /// Its number.
     pub fn index(&self) -> u32 {
         self.index
@@ -71,19 +75,26 @@ impl Partition {
     /// Checks a producer's batch and appends it. A transactional batch needs its transaction's
     /// number.
     pub fn append(&self, batch: Batch, transaction: Option<u64>) -> Pending<'_, Result<Appended>> {
-        Box::pin(async move {
-            let latest_ms = self.admit(&batch).await?;
-            let batch = self.compressed(&batch)?;
-            if self.topic.config.quota_bytes().is_some() {
-                let only_deletes = self.topic.config.is_compacted()
-                    && batch.records(0)?.all(|record| record.is_ok_and(|it| it.value.is_none()));
-                let what = if only_deletes { Stored::Tombstones } else { Stored::Records };
-                Box::pin(quota::charge(&self.topics, self, what, batch.bytes().len() as u64))
-                    .await?;
-            }
-            // Some clients leave the header's largest timestamp unset, and lookups by time need it.
-            self.append_checked(batch.with_timestamp(latest_ms, false), transaction).await
-        })
+        Box::pin(async move { self.send_produced(self.prepare(batch, transaction).await?).await })
+    }
+
+    /// Checks a producer's batch, counts it against the quota, and returns what appends it.
+    pub(crate) async fn prepare(
+        &self,
+        batch: Batch,
+        transaction: Option<u64>,
+    ) -> Result<log::Append> {
+        let latest_ms = self.admit(&batch).await?;
+        let batch = self.compressed(&batch)?;
+        if self.topic.config.quota_bytes().is_some() {
+            let only_deletes = self.topic.config.is_compacted()
+                && batch.records(0)?.all(|record| record.is_ok_and(|it| it.value.is_none()));
+            let what = if only_deletes { Stored::Tombstones } else { Stored::Records };
+            Box::pin(quota::charge(&self.topics, self, what, batch.bytes().len() as u64)).await?;
+        }
+        let producer = producer_of(&batch, transaction);
+        // Some clients leave the header's largest timestamp unset, and lookups by time need it.
+        self.request(batch.with_timestamp(latest_ms, false), producer).await
     }
 
     /// Appends a record whatever the quota says, because the cluster would lose it otherwise.
@@ -101,14 +112,13 @@ impl Partition {
         batch: Batch,
         transaction: Option<u64>,
     ) -> Result<Appended> {
-        let producer = batch.producer().map(|producer| log::Producer {
-            id: producer.id as u64,
-            epoch: producer.epoch as u16,
-            sequence: producer.sequence as u32,
-            transaction,
-        });
-        let append = self.request(batch, producer).await?;
-        match producer.filter(|_| self.topic.is_recreated) {
+        let producer = producer_of(&batch, transaction);
+        self.send_produced(self.request(batch, producer).await?).await
+    }
+
+    /// Sends a batch with the numbers of its own producer, who may be older than the topic.
+    pub(crate) async fn send_produced(&self, append: log::Append) -> Result<Appended> {
+        match append.producer.filter(|_| self.topic.is_recreated) {
             Some(by) => Box::pin(sequences::append(&self.topics, self, by, append)).await,
             None => self.send(&append).await,
         }
@@ -337,6 +347,15 @@ impl Partition {
         }
         Ok(())
     }
+}
+
+fn producer_of(batch: &Batch, transaction: Option<u64>) -> Option<log::Producer> {
+    batch.producer().map(|producer| log::Producer {
+        id: producer.id as u64,
+        epoch: producer.epoch as u16,
+        sequence: producer.sequence as u32,
+        transaction,
+    })
 }
 
 /// The records of a stored batch, unless it is a marker or its transaction was aborted.

@@ -21,7 +21,8 @@ use handle::locked;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-/// Makes an alias of an id. Kafka's ids are not negative, so none has this bit.
+/// Makes an alias of an id. Kafka's ids are not negative, so none has this bit. No producer has
+/// the id of a [stamp](crate::commits), so the aliases of those are free for lent ids.
 const ALIAS: u64 = 1 << 63;
 /// The cache is emptied at this size.
 const CACHED_MAX: usize = 10_000;
@@ -46,12 +47,10 @@ pub(crate) async fn append(
     by: Producer,
     append: Append,
 ) -> Result<Appended> {
-    let place = [&partition.index().to_be_bytes()[..], &by.id.to_be_bytes()].concat();
-    let mut key = [id_key("sequence", partition.topic().id), place].concat();
+    let key = key_of(partition, by);
     if by.transaction.is_some() {
         return append_transactional(topics, partition, &key, by, append).await;
     }
-    key.extend(by.epoch.to_be_bytes());
     let first = match find(topics, &key).await? {
         Some(first) => first,
         None => match partition.send(&append).await {
@@ -59,8 +58,25 @@ pub(crate) async fn append(
             result => return result.inspect(|_| topics.0.beginnings.insert(&key, None)),
         },
     };
-    let producer = Some(Producer { id: by.id | ALIAS, ..first.shift(by) });
-    partition.send(&Append { producer, ..append }).await
+    partition.send(&Append { producer: Some(first.shift(by)), ..append }).await
+}
+
+/// A producer as the log sees it, if this node knows that without a request.
+pub(crate) fn in_log(partition: &Partition, by: Producer) -> Option<Producer> {
+    if !partition.topic().is_recreated {
+        return Some(by);
+    }
+    let first = partition.topics().0.beginnings.get(&key_of(partition, by))?;
+    Some(first.map_or(by, |first| first.shift(by)))
+}
+
+fn key_of(partition: &Partition, by: Producer) -> Vec<u8> {
+    let place = [&partition.index().to_be_bytes()[..], &by.id.to_be_bytes()].concat();
+    let mut key = [id_key("sequence", partition.topic().id), place].concat();
+    if by.transaction.is_none() {
+        key.extend(by.epoch.to_be_bytes());
+    }
+    key
 }
 
 async fn append_transactional(
@@ -105,7 +121,8 @@ impl Beginning {
     /// The producer as the log sees it. A later epoch begins with 0 by itself.
     fn shift(self, by: Producer) -> Producer {
         let first = if by.epoch == self.epoch { self.sequence } else { 0 };
-        Producer { sequence: by.sequence.wrapping_sub(first) & i32::MAX as u32, ..by }
+        let id = if by.transaction.is_some() { by.id } else { by.id | ALIAS };
+        Producer { id, sequence: by.sequence.wrapping_sub(first) & i32::MAX as u32, ..by }
     }
 
     fn encode(self) -> Bytes {

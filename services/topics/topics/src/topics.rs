@@ -1,6 +1,7 @@
 //! The entry to the library.
 
 use crate::catalog::CHANGES_NOTICED;
+use crate::pipeline::ids::SpareIds;
 use crate::queue::Queues;
 use crate::quota::Meters;
 use crate::sequences::Beginnings;
@@ -21,6 +22,7 @@ pub(crate) struct Shared {
     pub decoder: schemas::Decoder,
     pub meters: Meters,
     pub beginnings: Beginnings,
+    pub spare_ids: SpareIds,
     /// Held while a partition creates or configures its topic's logs, so that the other partitions
     /// don't all do the same.
     pub provisioning: tokio::sync::Mutex<()>,
@@ -31,7 +33,7 @@ impl Topics {
     pub fn new(db: &Database) -> Topics {
         let (catalog, groups) = (Catalog::new(db.clone()), Groups::new(db.clone()));
         let decoder = schemas::Decoder::new(db.clone());
-        let (meters, beginnings, provisioning) = Default::default();
+        let (meters, beginnings, spare_ids, provisioning) = Default::default();
         Topics(Arc::new(Shared {
             db: db.clone(),
             catalog,
@@ -39,6 +41,7 @@ impl Topics {
             decoder,
             meters,
             beginnings,
+            spare_ids,
             provisioning,
         }))
     }

@@ -3,15 +3,16 @@
 //!
 //! Any node reaches any log. An append is acknowledged when it is on the disks of a majority, and
 //! every read is linearizable. Appends that run at the same time have no order, so a caller that
-//! needs one awaits each append before it sends the next.
+//! needs one awaits each append before it sends the next, or gives them a [`Producer`]'s numbers.
 
 use super::{Database, Error};
 use crate::world::{Later, Pending};
 use std::fmt;
 use std::time::Duration;
 pub use topic_log::{
-    Aborted, Answer, Append, Appended, BODY_BYTES_MAX, Batch, Bounds, Config, Content, LogId,
-    Marker, PARTITIONS_MAX, Producer, Query, READ_BYTES_MAX, Read, Records, Rejection, Span, Write,
+    Aborted, Answer, Append, Appended, BODY_BYTES_MAX, Batch, Bounds, Config, Content,
+    LENT_PRODUCERS, LogId, Marker, PARTITIONS_MAX, Producer, Query, READ_BYTES_MAX, Read, Records,
+    Rejection, Span, Write,
 };
 
 /// The requests about logs that a [`Backend`](super::Backend) answers. Each is tried once.
@@ -169,6 +170,15 @@ impl Log {
         self.send_batch(Write::Append(append))
     }
 
+    /// Like [`Log::append`], but it tries only once.
+    pub fn append_once(&self, append: Append) -> Pending<'_, Result<Appended, LogError>> {
+        Box::pin(async move {
+            let write = Write::Append(append);
+            write.check().map_err(LogError::Rejected)?;
+            appended(self.db.backend.logs().write(self.id, write, self.db.timeout).await?)
+        })
+    }
+
     /// Appends a batch if the log ends at `offset`, and else fails with [`Rejection::OutOfRange`].
     pub fn append_at(
         &self,
@@ -182,10 +192,7 @@ impl Log {
         Box::pin(async move {
             write.check().map_err(LogError::Rejected)?;
             let send = |time_left| self.db.backend.logs().write(self.id, write.clone(), time_left);
-            match self.db.write(send).await? {
-                Answer::Appended(appended) => Ok(appended),
-                other => Err(error_of(other)),
-            }
+            appended(self.db.write(send).await?)
         })
     }
 
@@ -274,6 +281,13 @@ impl Log {
         Box::pin(async move {
             self.db.read(|time_left| self.db.backend.logs().query(self.id, query, time_left)).await
         })
+    }
+}
+
+fn appended(answer: Answer) -> Result<Appended, LogError> {
+    match answer {
+        Answer::Appended(appended) => Ok(appended),
+        other => Err(error_of(other)),
     }
 }
 

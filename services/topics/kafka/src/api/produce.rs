@@ -8,22 +8,26 @@ use crate::transactions::state::{Identity, Phase, State};
 use crate::wire::*;
 use futures_util::FutureExt;
 use handle::db::log::{LogId, Rejection};
+use kit::resources::memory;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OnceCell, oneshot};
+use tokio::sync::OnceCell;
 use topics::held::Held;
 use topics::records::{Batch, BatchError};
-use topics::{Topic, TopicType};
+use topics::{Pipeline, Topic, TopicType, Turn};
 
-/// Keeps a connection's batches for each partition in order. It holds the end of the last one.
+/// A connection keeps at least so many pipelines before it drops the idle ones.
+const PIPELINES_KEPT: usize = 256;
+/// What a batch's pipeline and its place there take at most, without the topic's name.
+const PIPELINE_BYTES: usize = 800;
+
+/// Keeps a connection's batches for each partition in order.
 #[derive(Debug, Default)]
-pub struct Order(BTreeMap<(String, u128, i32), oneshot::Receiver<()>>);
-
-/// A batch's place in that order. Dropping it lets the next batch go.
-struct Turn {
-    previous: Option<oneshot::Receiver<()>>,
-    _done: oneshot::Sender<()>,
+pub struct Pipelines {
+    by_partition: BTreeMap<(String, u128, i32), Pipeline>,
+    /// How many were left when the idle ones were last dropped.
+    busy: usize,
 }
 
 /// What the partitions of one request share.
@@ -61,23 +65,10 @@ impl From<topics::Error> for Refused {
 pub fn begin(
     call: Call,
     request: ProduceRequest,
-    order: &mut Order,
-) -> impl Future<Output = Answer> + use<> {
-    // A busy connection is never without a request, so finished turns are dropped here.
-    if order.0.len() > 10_000 {
-        order.0.retain(|_, end| end.try_recv() == Err(oneshot::error::TryRecvError::Empty));
-    }
-    let mut turns = Vec::new();
-    for topic in &request.topics {
-        for partition in &topic.partitions {
-            let (done, end) = oneshot::channel();
-            // No topic has a longer name, and each turn copies it.
-            let name = topic.name[..topic.name.floor_char_boundary(256)].to_owned();
-            let previous = order.0.insert((name, topic.id, partition.index), end);
-            turns.push(Turn { previous, _done: done });
-        }
-    }
-    async move {
+    pipelines: &mut Pipelines,
+) -> Result<impl Future<Output = Answer> + use<>, Close> {
+    let turns = pipelines.enter(&request)?;
+    Ok(async move {
         let began = call.broker.db.now();
         let producing = Producing { call: &call, request: &request, transaction: OnceCell::new() };
         let response = producing.run(turns).await;
@@ -92,6 +83,40 @@ pub fn begin(
             0 => Ok(default()),
             _ => Ok(call.header.answer(response)),
         }
+    })
+}
+
+impl Pipelines {
+    fn enter(&mut self, request: &ProduceRequest) -> Result<Vec<Turn>, Close> {
+        let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+        if count > PIPELINES_KEPT {
+            memory::charge(count * PIPELINE_BYTES)?.keep();
+        }
+        let mut turns = Vec::with_capacity(count);
+        for topic in &request.topics {
+            // No topic has a longer name, and each pipeline copies it.
+            let name = &topic.name[..topic.name.floor_char_boundary(256)];
+            for partition in &topic.partitions {
+                let key = (name.to_owned(), topic.id, partition.index);
+                turns.push(self.by_partition.entry(key).or_default().enter());
+            }
+        }
+        if self.by_partition.len() > PIPELINES_KEPT.max(2 * self.busy) {
+            self.drop_idle();
+        }
+        Ok(turns)
+    }
+
+    /// Call this when no request is running. It frees what a request for many partitions has left.
+    pub fn shrink(&mut self) {
+        if self.by_partition.len() > PIPELINES_KEPT {
+            self.drop_idle();
+        }
+    }
+
+    fn drop_idle(&mut self) {
+        self.by_partition.retain(|_, pipeline| !pipeline.is_idle());
+        self.busy = self.by_partition.len();
     }
 }
 
@@ -125,10 +150,11 @@ impl Producing<'_> {
         asked: &ProducePartition,
         mut turn: Turn,
     ) -> ProducedPartition {
-        if let Some(previous) = turn.previous.take() {
-            previous.await.ok();
-        }
-        self.append(topic, asked).await.unwrap_or_else(|Refused { refusal, record }| {
+        let appended = self.append(topic, asked, &mut turn).await;
+        appended.unwrap_or_else(|Refused { refusal, record }| {
+            if refusal.error == Code::REQUEST_TIMED_OUT {
+                turn.fail_followers();
+            }
             self.call.broker.metrics.refused_batches.add(1);
             let Refusal { error, message } = refusal;
             let name = |index: u64| RecordError { index: index as i32, message: message.clone() };
@@ -141,6 +167,7 @@ impl Producing<'_> {
         &self,
         topic: &Result<Arc<Topic>, Refusal>,
         asked: &ProducePartition,
+        turn: &mut Turn,
     ) -> Result<ProducedPartition, Refused> {
         if !(-1..=1).contains(&self.request.acks) {
             return Err(Refusal::from(Code::INVALID_REQUIRED_ACKS).into());
@@ -164,6 +191,7 @@ impl Producing<'_> {
         };
         // Every batch is held, since holding only some would leave gaps in a producer's sequence.
         if partition.topic().config.topic_type() == TopicType::Delay {
+            turn.wait_until_oldest().await?;
             Held::new(&broker.topics).delay_batch(&partition, &batch).await?;
             count_it();
             let (index, base_offset, append_time_ms, start_offset) = (asked.index, -1, -1, -1);
@@ -179,7 +207,7 @@ impl Producing<'_> {
             true => Some(self.transaction_of(&batch, partition.id()).await?),
             false => None,
         };
-        let appended = match partition.append(batch, transaction).await {
+        let appended = match turn.append(&partition, batch, transaction, self.timeout()).await {
             // The producer has begun before a restore. With this answer it aborts, and counts from 0
             // again.
             Err(topics::Error::Rejected(Rejection::OutOfSequence { expected: 0 }))

@@ -1,9 +1,11 @@
-//! The coordinators in simulated clusters.
+//! The coordinators and the produce path in simulated clusters.
 //!
 //! | module | what it is about |
 //! | --- | --- |
 //! | `groups` | whole brokers, a consumer group and its offsets |
+//! | `order` | producers with five batches in flight |
 //! | `pipeline` | the transaction coordinator and the partitions' logs |
 
 mod groups;
+mod order;
 mod pipeline;
