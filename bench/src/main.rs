@@ -6,8 +6,9 @@
 //! | [`subject`], [`servers`], [`echo`], [`floors`] | what it is measured on |
 //! | [`op`], [`pace`], [`load`], [`wire`] | the load generator |
 //! | [`run`], [`turn`], [`histogram`], [`machine`] | turns, and what they showed |
-//! | [`report`], [`verdict`], [`chart`] | what comes of it |
+//! | [`report`], [`verdict`], [`table`], [`chart`] | what comes of it |
 //! | [`services`] | one workload of each service beside its peer |
+//! | [`cloud`] | keys, S3 and SQL across the modelled [`zones`] and on network volumes |
 //! | [`recovery`] | how long nothing is acknowledged when a leader dies |
 //! | [`jobs`] | word count and sort beside Spark, Dask and coreutils |
 //! | [`encodings`] | Avro, Protobuf, Thrift and JSON in size and speed |
@@ -40,6 +41,7 @@ mod balance;
 mod case;
 mod chart;
 mod closed_loop;
+mod cloud;
 mod cold;
 mod echo;
 mod encodings;
@@ -67,6 +69,7 @@ mod queries;
 mod recipes;
 mod recovery;
 mod redis;
+mod relay;
 mod replication;
 mod report;
 mod run;
@@ -79,12 +82,14 @@ mod size;
 mod spread;
 mod sql;
 mod subject;
+mod table;
 mod timer;
 mod tls;
 mod topics;
 mod turn;
 mod verdict;
 mod wire;
+mod zones;
 
 use options::{Options, Recovery, Timed};
 use run::Results;
@@ -104,6 +109,7 @@ fn main() -> ExitCode {
     let done = match words.split_first() {
         Some((verb, rest)) => match verb.as_str() {
             "services" => Timed::parse("services", 2, rest).map(|it| services::run(&it)),
+            "cloud" => cloud::Options::parse(rest).map(|options| cloud::run(&options)),
             "kv" => Options::parse(rest).map(|options| kv(&options)),
             "tree" => of_tree(rest).map(|options| tree(&options)),
             "recipes" => of_tree(rest).map(|options| recipes::run(&options)),
@@ -135,6 +141,7 @@ fn main() -> ExitCode {
             "redis" => options::Redis::parse(rest).map(|options| redis::run(&options)),
             "account" => options::Redis::parse(rest).map(|options| redis::account::run(&options)),
             "shards" => options::Shards::parse(rest).map(|options| shards::run(&options)),
+            "sync-probe" => Ok(cloud::probe_syncs(rest)),
             "lock-holder" => Ok(locks::hold(rest)),
             "million" => return million(rest),
             "unique-ids" => return unique_ids(rest),

@@ -11,6 +11,7 @@ use std::time::Duration;
 /// What `underpin-bench --help` prints.
 pub const HELP: &str = "\
 cargo xtask bench services [OPTIONS]  one workload of each service beside its peer, in one table; options as ids
+cargo xtask bench cloud [OPTIONS]     keys, S3 and SQL in three modelled zones on network volumes, beside the peers
 cargo xtask bench kv [OPTIONS]        throughput, latency, CPU and memory beside the peers
 cargo xtask bench recovery [OPTIONS]  time without acknowledged writes after the leader is killed
 cargo xtask bench plot FOLDER         page and plots of a folder's raw data again
@@ -70,6 +71,16 @@ with every one of the numbers in the lists. Results go to bench/results/NAME/.
 
 goals takes the peers that it needs, nats-always only if UNDERPIN_NATS_SERVER names a nats-server
 that knows `sync_interval: always`, and recovery with it.
+
+cloud models three zones and a network volume for each server. It needs cc.
+
+  --only LIST         of set, set-24, put-4k, put-100k, get-4k, update, update-12, read-write, and of
+                      SETs beside bulk work: producer, upload, merge, backup, move      [all]
+  --peers LIST        of zookeeper, etcd, valkey, nats, minio, mysql; or none           [all]
+  --sync LIST         milliseconds that a sync takes                    [1,2]
+  --seconds N         measured seconds of each line; more of bulk work  [3]
+  --rounds N          turns                                             [3]
+  --name, --out       as above                                          [cloud]
 
 recovery kills the leader again and again, with each system's own election settings and with equal
 ones, while eight clients write.

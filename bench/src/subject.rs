@@ -8,6 +8,7 @@ use crate::servers::nats::{self, Nats};
 use crate::servers::valkey;
 use crate::servers::zookeeper::{self, SAMPLE, ZooKeeper};
 use crate::wire::Protocol;
+use crate::zones::Site;
 use std::net::SocketAddr;
 use underpin_e2e::cluster::{self, Cluster, Servers};
 use underpin_e2e::place;
@@ -202,7 +203,7 @@ impl Subject {
             }
             Subject::Redis => redis("always"),
             Subject::RedisEverysec => redis("everysec"),
-            Subject::ValkeyWaitaof => Running::Redis(valkey::start_replicated()),
+            Subject::ValkeyWaitaof => Running::Redis(valkey::start_replicated(&Site::Local)),
             Subject::Etcd => Running::Etcd(Etcd::start(&[])),
             Subject::ZooKeeper => Running::ZooKeeper(ZooKeeper::start(&zookeeper::SAMPLE)),
             Subject::Nats => Running::Nats(Nats::start(false)),

@@ -3,6 +3,8 @@
 use crate::files::succeed;
 use crate::place::{self, Folder};
 use crate::process::Process;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
@@ -24,17 +26,26 @@ impl MySql {
 
     /// The same on a system with this time zone.
     pub fn start_in_zone(server_id: u32, zone: &str) -> MySql {
+        MySql::start_with(server_id, &[], &BTreeMap::from([("TZ".into(), zone.into())]))
+    }
+
+    /// The same with further arguments, and more variables in its environment.
+    pub fn start_with(
+        server_id: u32,
+        arguments: &[&str],
+        environment: &BTreeMap<String, OsString>,
+    ) -> MySql {
         let (folder, port) = (Folder::new("mysql"), place::ports(1));
         let command = || {
             let mut command = Command::new(MySql::program("mysqld"));
             command.args(["--no-defaults", "--user=root", "--character-set-server=utf8mb4"]);
-            command.env("TMPDIR", folder.path());
+            command.env("TMPDIR", folder.path()).envs(environment);
             command.arg(format!("--datadir={}", folder.join("data").display()));
             command
         };
         succeed(command().arg("--initialize-insecure"));
         let mut command = command();
-        command.env("TZ", zone);
+        command.args(arguments);
         command.args(["--bind-address=127.0.0.1", "--socket=its.sock", "--mysqlx=OFF"]);
         command.args([
             "--gtid-mode=ON",

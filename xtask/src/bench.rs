@@ -55,6 +55,11 @@ fn peers<'a>(words: &[&'a str]) -> Vec<&'a str> {
         let at = words.iter().position(|word| *word == flag)?;
         words.get(at + 1).copied()
     };
+    if words.first() == Some(&"cloud") && !words.contains(&"--help") {
+        let named = value("--peers").unwrap_or("zookeeper,etcd,nats").split(',');
+        let syncing = named.map(|peer| if peer == "nats" { "nats-always" } else { peer });
+        return syncing.chain(["sysbench"]).collect();
+    }
     let usual = match words.first() {
         _ if words.contains(&"--help") => "",
         Some(&"kv") if value("--suite") == Some("goals") => "redis,etcd,zookeeper,nats",
@@ -141,6 +146,8 @@ mod tests {
             ("redis --rounds 1", "redis"),
             ("balance", "nginx haproxy nsd load"),
             ("plot bench/results/x", ""),
+            ("cloud", "zookeeper etcd nats-always sysbench"),
+            ("cloud --peers etcd", "etcd sysbench"),
             ("million", ""),
             ("kv --help", ""),
         ] {

@@ -55,6 +55,7 @@ cargo xtask COMMAND
   unique-ids       100 million ids of three servers that are killed again and again, one with its
                    clock set back: none twice; `--ids N` for another number
   bench services ARGS…  one workload of each service beside its peer, in one table and one chart
+  bench cloud ARGS…  keys, S3 and SQL in three modelled zones on network volumes, beside their peers
   bench ids ARGS…  how fast ids are made, in a program and by a cluster
   bench jobs ARGS…  word count and sort beside PySpark, Dask and coreutils
   bench encodings ARGS…  Avro, Protobuf, Thrift and JSON in size and speed

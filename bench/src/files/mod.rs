@@ -1,7 +1,7 @@
 //! S3's API beside MinIO, at equal redundancy. Both sync before they acknowledge.
 
 mod options;
-mod s3;
+pub mod s3;
 
 pub use options::Options;
 
@@ -10,6 +10,7 @@ use crate::options::Timed;
 use crate::servers::minio::{self, Minio};
 use crate::services::Rounds;
 use crate::spread::Spread;
+use crate::zones::Site;
 use crate::{machine, run};
 use s3::S3;
 use std::collections::BTreeSet;
@@ -128,7 +129,7 @@ fn measure_underpin(count: u16, redundancy: &str, options: &Options) -> io::Resu
 }
 
 fn measure_minio(count: u16, options: &Options) -> io::Result<Vec<Speed>> {
-    let servers = Minio::start(count);
+    let servers = Minio::start(&Site::Local, count);
     let key = (minio::KEY.0.to_owned(), minio::KEY.1.to_owned());
     let processes = servers.processes.iter().map(Process::id).collect();
     let time = Duration::from_secs(options.timed.seconds as u64);

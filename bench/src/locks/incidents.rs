@@ -4,7 +4,7 @@
 use super::clocks::Clocks;
 use super::holder::Holder;
 use super::lock_servers::{Kind, LockServers};
-use super::relay::Relay;
+use crate::relay::Relay;
 use lock::{Lock, Settings};
 use std::io;
 use std::thread::sleep;

@@ -3,6 +3,7 @@
 use super::clocks::Clocks;
 use crate::machine;
 use crate::servers::zookeeper::ZooKeeper;
+use crate::zones::Site;
 use lock::redis::Redis as RedisLock;
 use lock::redlock::Redlock;
 use lock::sql::{MariaDb, Postgres, Sql};
@@ -150,7 +151,9 @@ impl LockServers {
             Kind::Redis => redis(1, &[]),
             Kind::RedisSynced => redis(1, &["--appendonly", "yes", "--appendfsync", "always"]),
             Kind::Redlock => redis(5, &[]),
-            Kind::ZooKeeper => Running::ZooKeeper(ZooKeeper::start_with(&ZOOKEEPER, environment)),
+            Kind::ZooKeeper => {
+                Running::ZooKeeper(ZooKeeper::start_with(&Site::Local, &ZOOKEEPER, environment))
+            }
         };
         LockServers { kind, running }
     }

@@ -8,7 +8,6 @@ mod incidents;
 mod lock_servers;
 mod others;
 mod page;
-mod relay;
 mod speed;
 
 pub use holder::hold;

@@ -14,6 +14,7 @@ use crate::options::Redis as Options;
 use crate::progress::Progress;
 use crate::run;
 use crate::servers::valkey;
+use crate::zones::Site;
 use cases::Case;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -150,7 +151,7 @@ impl Server {
             Subject::Underpin => Server::Underpin(settled(Servers::start(1))),
             Subject::ThreeNodes => Server::Underpin(settled(Servers::start(3))),
             Subject::Redis => Server::Redis(Redis::start(&syncing)),
-            Subject::Valkey => Server::Redis(valkey::start(&[])),
+            Subject::Valkey => Server::Redis(valkey::start(&Site::Local, &[])),
         }
     }
 

@@ -4,8 +4,8 @@ use super::{NODES, Trio};
 use crate::op::Op;
 use crate::wire::blocking::once;
 use crate::wire::{Answer, Protocol};
+use crate::zones::Site;
 use std::net::SocketAddr;
-use std::process::Command;
 use underpin_e2e::metrics::Metrics;
 use underpin_e2e::wait;
 
@@ -23,8 +23,13 @@ pub struct Etcd {
 impl Etcd {
     /// Starts one and waits until every server serves. `settings` are words of the command line.
     pub fn start(settings: &[&str]) -> Etcd {
+        Etcd::start_at(&Site::Local, settings)
+    }
+
+    /// The same at a site.
+    pub fn start_at(site: &Site, settings: &[&str]) -> Etcd {
         let settings = settings.iter().map(ToString::to_string).collect();
-        let mut etcd = Etcd { trio: Trio::new("etcd", 2), settings };
+        let mut etcd = Etcd { trio: Trio::new("etcd", 2, site), settings };
         (0..NODES).for_each(|node| etcd.spawn(node));
         etcd.serves();
         etcd
@@ -33,13 +38,14 @@ impl Etcd {
     fn spawn(&mut self, node: usize) {
         let trio = &self.trio;
         let url = |node, which| format!("http://{}", trio.address(node, which));
-        let all = (0..NODES).map(|node| format!("n{node}={}", url(node, 1)));
-        let mut command = Command::new("etcd");
+        let peer_url = |node| format!("http://{}", trio.afar(node, 1));
+        let all = (0..NODES).map(|node| format!("n{node}={}", peer_url(node)));
+        let mut command = trio.site.go_command("etcd");
         command.args(["--name", &format!("n{node}"), "--data-dir", "data"]);
         command.args(["--listen-client-urls", &url(node, 0)]);
         command.args(["--advertise-client-urls", &url(node, 0)]);
         command.args(["--listen-peer-urls", &url(node, 1)]);
-        command.args(["--initial-advertise-peer-urls", &url(node, 1)]);
+        command.args(["--initial-advertise-peer-urls", &peer_url(node)]);
         command.args(["--initial-cluster", &all.collect::<Vec<_>>().join(",")]);
         command.args(["--initial-cluster-state", "new", SETTINGS]).args(&self.settings);
         self.trio.spawn(node, &mut command);

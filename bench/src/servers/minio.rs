@@ -4,6 +4,7 @@
 //! In a container, MinIO forms no cluster on addresses of 127.0.0.0/8. There the benchmark runs in a
 //! network namespace of its own, whose loopback interface has a second address.
 
+use crate::zones::Site;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -30,18 +31,30 @@ pub struct Minio {
 }
 
 impl Minio {
-    /// Starts this many servers, whose drives are folders on one disk.
-    pub fn start(count: u16) -> Minio {
+    /// Starts this many servers, whose drives are folders on one disk. Zones need
+    /// [`enter_namespace`].
+    pub fn start(site: &Site, count: u16) -> Minio {
         let (folder, first) = (Folder::new("minio"), place::ports(count));
         let host = if env::var_os(INSIDE).is_some() { PRIVATE_HOST } else { Ipv4Addr::LOCALHOST };
-        let addresses = Vec::from_iter((first..first + count).map(|it| (host, it).into()));
+        let endpoints = Vec::from_iter((first..first + count).map(|it| (host, it).into()));
+        // All servers must be given the same endpoints, and each finds its own by the port. So in
+        // zones, a relay has the endpoint's address, and the server has the same port on 127.0.0.1.
+        let listener = |endpoint: &SocketAddr| match site {
+            Site::Local => *endpoint,
+            Site::Zones(zones) => {
+                let address = (Ipv4Addr::LOCALHOST, endpoint.port()).into();
+                zones.afar_at(*endpoint, address);
+                address
+            }
+        };
+        let addresses = Vec::from_iter(endpoints.iter().map(listener));
         let drive = |address: &SocketAddr| {
             let path = folder.join(&format!("drive{}", address.port())).display().to_string();
             if count == 1 { path } else { format!("http://{address}{path}") }
         };
-        let drives = Vec::from_iter(addresses.iter().map(drive));
+        let drives = Vec::from_iter(endpoints.iter().map(drive));
         let start = |address: &SocketAddr| {
-            let mut command = Command::new(files::minio());
+            let mut command = site.go_command(files::minio());
             command.args(["server", "--address", &address.to_string()]).args(&drives);
             command.env("HOME", folder.path()).envs([
                 ("MINIO_ROOT_USER", KEY.0),
@@ -67,13 +80,18 @@ impl Minio {
     }
 }
 
-/// Call this before starting anything, if a cluster is needed. In a container, it replaces this
-/// process with the same program in a new network namespace.
+/// Call this before starting anything, if a cluster is needed. In a container, it calls
+/// [`enter_namespace`].
 pub fn prepare_network() -> io::Result<()> {
     let is_container =
         ["/.dockerenv", "/run/.containerenv"].iter().any(|it| Path::new(it).exists())
             || env::var_os("KUBERNETES_SERVICE_HOST").is_some();
-    if !is_container || env::var_os(INSIDE).is_some() {
+    if is_container { enter_namespace() } else { Ok(()) }
+}
+
+/// Replaces this process with the same program in a new network namespace, unless it is in one.
+pub fn enter_namespace() -> io::Result<()> {
+    if env::var_os(INSIDE).is_some() {
         return Ok(());
     }
     let script =
@@ -83,5 +101,5 @@ pub fn prepare_network() -> io::Result<()> {
     command.arg(env::current_exe()?).args(env::args_os().skip(1));
     // MinIO is installed now, since the namespace has no way out.
     let error = command.env(INSIDE, "1").env("UNDERPIN_MINIO", files::minio()).exec();
-    Err(io::Error::other(format!("a cluster of MinIO in a container needs `unshare`: {error}")))
+    Err(io::Error::other(format!("a cluster of MinIO needs `unshare`: {error}")))
 }

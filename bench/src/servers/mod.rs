@@ -11,6 +11,7 @@ pub mod nats;
 pub mod valkey;
 pub mod zookeeper;
 
+use crate::zones::Site;
 use std::net::SocketAddr;
 use underpin_e2e::place::{self, Folder};
 use underpin_e2e::process::Process;
@@ -24,14 +25,16 @@ pub struct Trio {
     first_port: u16,
     ports: u16,
     processes: Vec<Option<Process>>,
+    /// Where they run.
+    pub site: Site,
 }
 
 impl Trio {
     /// Makes folders and ports, `ports` for each; the first is the clients'.
-    pub fn new(name: &str, ports: u16) -> Trio {
+    pub fn new(name: &str, ports: u16, site: &Site) -> Trio {
         let first_port = place::ports(ports * NODES as u16);
         let processes = (0..NODES).map(|_| None).collect();
-        Trio { folder: Folder::new(name), first_port, ports, processes }
+        Trio { folder: Folder::new(name), first_port, ports, processes, site: site.clone() }
     }
 
     /// A node's folder.
@@ -49,6 +52,11 @@ impl Trio {
     /// A node's address by port.
     pub fn address(&self, node: usize, which: u16) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.port(node, which)))
+    }
+
+    /// The address at which the other nodes reach a node's port.
+    pub fn afar(&self, node: usize, which: u16) -> SocketAddr {
+        self.site.afar(self.address(node, which))
     }
 
     /// Where clients reach each node.

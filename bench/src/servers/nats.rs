@@ -8,13 +8,13 @@
 use super::{NODES, Trio};
 use crate::wire::Wire;
 use crate::wire::nats::{Frame, Nats as Client, SUBJECT, parse_frame};
+use crate::zones::Site;
 use serde_json::Value;
 use std::env;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
 use std::time::{Duration, Instant};
 use underpin_e2e::wait;
 
@@ -36,10 +36,15 @@ impl Nats {
     /// Starts one, with every message synced before its acknowledgement or without, and makes the
     /// stream.
     pub fn start(syncs: bool) -> Nats {
-        let mut nats = Nats { trio: Trio::new("nats", 2) };
+        Nats::start_at(&Site::Local, syncs)
+    }
+
+    /// The same at a site.
+    pub fn start_at(site: &Site, syncs: bool) -> Nats {
+        let mut nats = Nats { trio: Trio::new("nats", 2, site) };
         for node in 0..NODES {
             nats.configure(node, syncs);
-            let mut command = Command::new(binary(syncs));
+            let mut command = site.go_command(binary(syncs));
             nats.trio.spawn(node, command.args(["-c", "nats.conf"]));
         }
         let config = serde_json::json!({
@@ -59,14 +64,15 @@ impl Nats {
         let trio = &self.trio;
         let others = (0..NODES).filter(|other| *other != node);
         let routes: Vec<String> =
-            others.map(|other| format!("nats://{}", trio.address(other, 1))).collect();
+            others.map(|other| format!("nats://{}", trio.afar(other, 1))).collect();
         let text = format!(
             "listen: \"{}\"\nserver_name: n{node}\n\
              jetstream {{ store_dir: \"data\"{} }}\n\
-             cluster {{ name: bench, listen: \"{}\", routes: {routes:?} }}\n",
+             cluster {{ name: bench, listen: \"{}\", advertise: \"{}\", routes: {routes:?} }}\n",
             trio.address(node, 0),
             if syncs { ", sync_interval: always" } else { "" },
             trio.address(node, 1),
+            trio.afar(node, 1),
         );
         fs::write(trio.home(node).join("nats.conf"), text).expect("a node's configuration");
     }

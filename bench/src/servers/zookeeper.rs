@@ -5,6 +5,7 @@ use super::{NODES, Trio};
 use crate::op::Op;
 use crate::wire::blocking::once;
 use crate::wire::{Answer, Protocol};
+use crate::zones::Site;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
@@ -32,16 +33,17 @@ pub struct ZooKeeper {
 impl ZooKeeper {
     /// Starts one and waits until every server serves.
     pub fn start(settings: &[(&str, u32)]) -> ZooKeeper {
-        ZooKeeper::start_with(settings, |_| BTreeMap::new())
+        ZooKeeper::start_with(&Site::Local, settings, |_| BTreeMap::new())
     }
 
-    /// The same with more variables in the environment of each server.
+    /// The same at a site, with more variables in the environment of each server.
     pub fn start_with(
+        site: &Site,
         settings: &[(&str, u32)],
         environment: impl Fn(usize) -> BTreeMap<String, OsString>,
     ) -> ZooKeeper {
         let environment = std::array::from_fn(environment);
-        let mut zookeeper = ZooKeeper { trio: Trio::new("zookeeper", 3), environment };
+        let mut zookeeper = ZooKeeper { trio: Trio::new("zookeeper", 3, site), environment };
         for node in 0..NODES {
             zookeeper.configure(node, settings);
             zookeeper.spawn(node);
@@ -60,7 +62,9 @@ impl ZooKeeper {
         );
         settings.iter().for_each(|(name, value)| text += &format!("{name}={value}\n"));
         for other in 0..NODES {
-            let (peer, election) = (trio.port(other, 1), trio.port(other, 2));
+            // A server listens on the ports of its own line.
+            let address = if other == node { Trio::address } else { Trio::afar };
+            let [peer, election] = [1, 2].map(|which| address(trio, other, which).port());
             text += &format!("server.{}=127.0.0.1:{peer}:{election}\n", other + 1);
         }
         let logging = "log4j.rootLogger=WARN, err\nlog4j.appender.err=org.apache.log4j.ConsoleAppender\n\
@@ -78,7 +82,7 @@ impl ZooKeeper {
         command.args([HEAP, "-Dzookeeper.jmx.log4j.disable=true"]);
         command.args(["-Dlog4j.configuration=file:log4j.properties", "-cp", CLASS_PATH]);
         command.args(["org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"]);
-        command.envs(&self.environment[node]);
+        command.envs(&self.environment[node]).envs(self.trio.site.environment());
         self.trio.spawn(node, &mut command);
     }
 

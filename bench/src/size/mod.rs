@@ -13,15 +13,15 @@
 
 mod backups;
 mod cluster;
-mod keys;
+pub mod keys;
 mod long;
-mod node;
+pub mod node;
 mod options;
 mod overwrites;
 mod page;
 mod rows;
 mod space;
-mod watch;
+pub mod watch;
 
 pub use options::Options;
 

@@ -2,8 +2,7 @@
 
 use super::MIB;
 use super::options::{Options, Scenario};
-use crate::spread::Spread;
-use std::fmt::Write;
+use crate::table::{Bounds, Goals, Table};
 use std::io;
 
 /// Upper bounds for a figure.
@@ -30,14 +29,14 @@ pub struct Page {
     pub long: Table,
     /// The cluster, with a column for each phase.
     pub cluster: Table,
-    goals: Vec<(Goal, f64)>,
+    goals: Goals,
     failures: Vec<String>,
 }
 
 impl Page {
     /// Adds one round's value for a goal.
-    pub fn goal(&mut self, goal: Goal, value: f64) {
-        self.goals.push((goal, value));
+    pub fn goal(&mut self, Goal { name, required, aim }: Goal, value: f64) {
+        self.goals.add(&name, Bounds::at_most(Some(required), aim), value);
     }
 
     /// Remembers that a scenario has failed, if it has.
@@ -66,7 +65,7 @@ impl Page {
         );
         text.extend(self.failures.iter().map(|failure| format!("**{failure}**\n\n")));
         let tables = [
-            ("Goals", self.goals_text()),
+            ("Goals", self.goals.text()),
             ("Overwrites", self.overwrites.text()),
             ("A SQL table", self.rows.text()),
             ("Backups and archives", self.backups.text()),
@@ -78,74 +77,9 @@ impl Page {
         }
         text
     }
-
-    fn goals_text(&self) -> Option<String> {
-        let mut text = header(&["measured", "required", "aim", "verdict"]);
-        for goal in distinct(self.goals.iter().map(|(goal, _)| goal)) {
-            let spread = Spread::of(self.goals.iter().filter(|it| it.0 == *goal).map(|it| it.1))?;
-            let verdict = match spread.median {
-                value if !value.is_finite() => "too little data",
-                value if goal.aim.is_some_and(|aim| value <= aim) => "aim met",
-                value if value <= goal.required => "met",
-                _ => "**missed**",
-            };
-            let (Goal { name, required, aim }, measured) = (goal, cell(Some(spread)));
-            let aim = aim.map(|it| it.to_string()).unwrap_or_default();
-            let _ = writeln!(text, "| {name} | {measured} | {required} | {aim} | {verdict} |");
-        }
-        (!self.goals.is_empty()).then_some(text)
-    }
-}
-
-/// Values by row and column, which appear in the order of their first use.
-#[derive(Default)]
-pub struct Table(Vec<(String, String, Option<f64>)>);
-
-impl Table {
-    /// Adds one round's value. A cell without any is printed as a dash.
-    pub fn add(&mut self, row: &str, column: &str, value: Option<f64>) {
-        self.0.push((row.into(), column.into(), value));
-    }
-
-    fn text(&self) -> Option<String> {
-        let columns = distinct(self.0.iter().map(|it| it.1.as_str()));
-        let mut text = header(&columns);
-        for row in distinct(self.0.iter().map(|it| it.0.as_str())) {
-            let cells = columns.iter().map(|column| {
-                let rounds = self.0.iter().filter(|it| it.0 == row && it.1 == *column);
-                cell(Spread::of(rounds.filter_map(|it| it.2)))
-            });
-            let _ = writeln!(text, "| {row} | {} |", Vec::from_iter(cells).join(" | "));
-        }
-        (!self.0.is_empty()).then_some(text)
-    }
 }
 
 /// Bytes in MiB.
 pub fn mib(bytes: u64) -> f64 {
     bytes as f64 / MIB as f64
-}
-
-fn header(columns: &[&str]) -> String {
-    format!("| | {} |\n|{}\n", columns.join(" | "), " --- |".repeat(columns.len() + 1))
-}
-
-fn cell(spread: Option<Spread>) -> String {
-    let Some(spread) = spread else { return "–".into() };
-    let is_whole = [spread.low, spread.median, spread.high].iter().all(|it| it.fract() == 0.0);
-    let digits = if is_whole || spread.median >= 100.0 { 0 } else { 2 };
-    match spread.low == spread.high {
-        true => format!("{:.digits$}", spread.median),
-        false => format!("{spread:.digits$}"),
-    }
-}
-
-fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
-    let mut found = Vec::new();
-    for item in items {
-        if !found.contains(&item) {
-            found.push(item);
-        }
-    }
-    found
 }

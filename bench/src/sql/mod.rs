@@ -11,10 +11,10 @@ mod client;
 pub mod large;
 pub mod options;
 pub mod orders;
-mod paced;
+pub mod paced;
 pub mod scale;
 mod shards;
-mod subject;
+pub mod subject;
 pub mod sysbench;
 pub mod workloads;
 

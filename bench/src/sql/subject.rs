@@ -84,7 +84,8 @@ impl Subject {
         Subject::new(System::Galera, galera.ports.clone(), processes)
     }
 
-    fn new(system: System, ports: Vec<u16>, processes: Vec<u32>) -> io::Result<Subject> {
+    /// Creates the database in any system.
+    pub fn new(system: System, ports: Vec<u16>, processes: Vec<u32>) -> io::Result<Subject> {
         execute(&mut connect(ports[0]), &format!("CREATE DATABASE {DATABASE}"))?;
         let subject = Subject { system, ports, processes };
         subject.catch_up().map(|()| subject)

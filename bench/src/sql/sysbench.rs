@@ -89,7 +89,7 @@ fn load(ours: &SqlServers, subjects: &[Subject], options: &Options) -> io::Resul
     // Point selects never read the secondary index.
     let only_reads = !options.only.iter().any(|it| it.writes());
     for subject in subjects {
-        let mut prepare = sysbench(Workload::READ_WRITE, &subject.ports[..1], options);
+        let mut prepare = sysbench(Workload::READ_WRITE, &subject.ports[..1], options.rows);
         output(prepare.args(only_reads.then_some("--create_secondary=off")).arg("prepare"))?;
         subject.catch_up()?;
     }
@@ -112,7 +112,7 @@ fn borders(&Options { rows, shards: parts, .. }: &Options) -> Vec<Vec<u8>> {
 
 /// Reads every row by its key on every node, which brings it into the node's caches. Underpin caches
 /// ranges apart from rows, so for workloads that may read `ranges` it is read in a range too.
-fn warm(subject: &Subject, rows: usize, ranges: bool) -> io::Result<()> {
+pub fn warm(subject: &Subject, rows: usize, ranges: bool) -> io::Result<()> {
     for node in 0..subject.ports.len() {
         let mut conn = subject.connect(node)?;
         for first in (1..=rows).step_by(1_000) {
@@ -153,7 +153,7 @@ fn measure(subject: &Subject, workload: Workload, options: &Options) -> io::Resu
     let run = |seconds: usize| {
         let limits =
             [format!("--threads={}", clients(workload, options)), format!("--time={seconds}")];
-        output(sysbench(workload, &subject.ports, options).args(limits).arg("run"))
+        output(sysbench(workload, &subject.ports, options.rows).args(limits).arg("run"))
     };
     run(1)?;
     let threads =
@@ -183,7 +183,8 @@ fn transactions(report: &str) -> Option<(f64, f64)> {
     Some((words.next()?.parse().ok()?, words.next()?.strip_prefix('(')?.parse().ok()?))
 }
 
-fn sysbench(workload: Workload, ports: &[u16], options: &Options) -> Command {
+/// The command for a workload on a table of so many rows. It lacks the last word, such as `run`.
+pub fn sysbench(workload: Workload, ports: &[u16], rows: usize) -> Command {
     let ports = Vec::from_iter(ports.iter().map(u16::to_string)).join(",");
     let mut command = Command::new("sysbench");
     command.args([
@@ -193,12 +194,13 @@ fn sysbench(workload: Workload, ports: &[u16], options: &Options) -> Command {
         "--rand-type=uniform",
     ]);
     command.args([format!("--mysql-port={ports}"), format!("--mysql-db={DATABASE}")]);
-    command.args(["--tables=1", &format!("--table-size={}", options.rows)]);
+    command.args(["--tables=1", &format!("--table-size={rows}")]);
     command.args(workload.as_text.then_some("--db-ps-mode=disable"));
     command
 }
 
-fn output(command: &mut Command) -> io::Result<String> {
+/// Runs a command that must succeed, and returns all that it has printed.
+pub fn output(command: &mut Command) -> io::Result<String> {
     let output = command.output()?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     match output.status.success() {

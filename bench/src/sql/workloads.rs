@@ -14,11 +14,12 @@ pub struct Workload {
 }
 
 const POINT: Workload = Workload::new("point", "oltp_point_select");
-const UPDATE: Workload = Workload::new("update", "oltp_update_index");
 /// sysbench never prepares these statements.
 const INSERT: Workload = Workload { as_text: true, ..Workload::new("insert", "oltp_insert") };
 
 impl Workload {
+    /// An update of an indexed column in one row.
+    pub const UPDATE: Workload = Workload::new("update", "oltp_update_index");
     /// Transactions of twenty statements.
     pub const READ_WRITE: Workload = Workload::new("read-write", "oltp_read_write");
     /// In the order of the table.
@@ -26,8 +27,8 @@ impl Workload {
         POINT,
         Workload { name: "point-text", as_text: true, ..POINT },
         Workload { name: "point-alone", is_alone: true, ..POINT },
-        UPDATE,
-        Workload { name: "update-alone", is_alone: true, ..UPDATE },
+        Workload::UPDATE,
+        Workload { name: "update-alone", is_alone: true, ..Workload::UPDATE },
         Workload::READ_WRITE,
         Workload { name: "read-write-text", as_text: true, ..Workload::READ_WRITE },
         INSERT,

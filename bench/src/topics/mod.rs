@@ -1,7 +1,7 @@
 //! Producing to one partition beside one stream of NATS JetStream. Both have three replicas, and
 //! sync before they acknowledge.
 
-mod producers;
+pub mod producers;
 
 use crate::closed_loop::{self, Client, Speed};
 use crate::options::Timed as Options;

@@ -48,6 +48,16 @@ pub fn nats(address: SocketAddr, count: usize, value: &[u8]) -> io::Result<Clien
 
 /// Produces `count` messages as one batch to the first partition, with `acks=all`.
 pub fn kafka(address: SocketAddr, count: usize, value: &[u8]) -> io::Result<Client<'static>> {
+    kafka_pipelined(address, count, value, 1)
+}
+
+/// The same with so many batches in flight. Each call waits for the oldest of them.
+pub fn kafka_pipelined(
+    address: SocketAddr,
+    count: usize,
+    value: &[u8],
+    in_flight: usize,
+) -> io::Result<Client<'static>> {
     let (batch, mut body) = (record_batch(count, value), Vec::new());
     // No transactional id, all replicas, a timeout, and one topic with the partition 0.
     [-1, -1].into_iter().for_each(|word| body.put_i16(word));
@@ -56,6 +66,7 @@ pub fn kafka(address: SocketAddr, count: usize, value: &[u8]) -> io::Result<Clie
     [1, 0, batch.len() as i32].into_iter().for_each(|word| body.put_i32(word));
     body.put_slice(&batch);
     let (mut stream, request) = (connect(address)?, frame(PRODUCE, &body));
+    (1..in_flight).try_for_each(|_| stream.write_all(&request))?;
     Ok(Box::new(move || {
         let response = exchange(&mut stream, &request)?;
         match (&response[4 + 2 + TOPIC.len() + 8..]).get_i16() {
