@@ -163,7 +163,11 @@ fn conditions(system: System) -> String {
         System::ZooKeeper => format!("{}. A `SET` is `setData`.", Subject::ZooKeeper.description()),
         System::Etcd => format!("{}. A `SET` is `Put`. {supervised}", Subject::Etcd.description()),
         System::Valkey => {
-            format!("{}, two thirds across zones.", Subject::ValkeyWaitaof.description())
+            format!(
+                "{}, two thirds across zones. A lone client's `WAITAOF` can wait for up to a second, \
+                 which it does on loopback and without the model too.",
+                Subject::ValkeyWaitaof.description()
+            )
         }
         System::Nats => {
             format!("{}. A `SET` is a message. {supervised}", Subject::NatsAlways.description())
