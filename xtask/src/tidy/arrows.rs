@@ -146,6 +146,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "sql-admin",
             "sql-cli",
             "topics",
+            "sim",
         ],
     ),
     (

@@ -44,6 +44,11 @@ impl Hosts {
         adapter::database(world, Arc::new(Host { seeded: self.0.clone(), host }))
     }
 
+    /// A connection to a node's gateway for ZooKeeper clients.
+    pub fn connect_to_tree(&self, host: usize) -> Later<Result<Box<dyn Line>, String>> {
+        self.0.open(host, TREE_CONNS + LAYER_CONNS)
+    }
+
     /// An operator for the shards of a bucket.
     pub fn operator(&self, bucket: &'static str) -> Operator {
         Operator::new(&Cluster::new(self.world(), Settings::default()), bucket, self.count())
@@ -78,6 +83,8 @@ pub const SERVICE_CONNS: u64 = 3 << 59;
 const GRACE: Duration = Duration::from_millis(500);
 /// Connections of a layer have numbers from here on.
 const LAYER_CONNS: u64 = 1 << 58;
+/// Connections to the tree have this added.
+pub const TREE_CONNS: u64 = 1 << 59;
 
 /// What a task wants of the world.
 pub enum IoRequest {
@@ -244,6 +251,18 @@ impl Seeded {
     fn shared(&self) -> MutexGuard<'_, Shared> {
         locked(&self.0)
     }
+
+    /// Opens a connection. Its number counts from `first`, and so chooses the gateway.
+    fn open(&self, host: usize, first: u64) -> Later<Result<Box<dyn Line>, String>> {
+        let mut shared = self.shared();
+        if !shared.up[host] {
+            return Box::pin(ready(Err("connection refused".into())));
+        }
+        let conn = ConnId(first + shared.number());
+        shared.inboxes.insert(conn, Inbox::default());
+        shared.requests.push(IoRequest::Connect(conn, host));
+        Box::pin(ready(Ok(Box::new(Connection { conn, seeded: self.clone() }) as Box<dyn Line>)))
+    }
 }
 
 impl World for Seeded {
@@ -283,14 +302,7 @@ impl World for Seeded {
     }
 
     fn connect(&self, host: usize) -> Later<Result<Box<dyn Line>, String>> {
-        let mut shared = self.shared();
-        if !shared.up[host] {
-            return Box::pin(ready(Err("connection refused".into())));
-        }
-        let conn = ConnId(LAYER_CONNS + shared.number());
-        shared.inboxes.insert(conn, Inbox::default());
-        shared.requests.push(IoRequest::Connect(conn, host));
-        Box::pin(ready(Ok(Box::new(Connection { conn, seeded: self.clone() }) as Box<dyn Line>)))
+        self.open(host, LAYER_CONNS)
     }
 }
 

@@ -48,6 +48,7 @@
 //! | faults aimed at one step of a transaction or a split | `world/targeted_faults.rs` |
 //! | the real LSM tree compared with the simulated one | `world/real_tables.rs` |
 //! | the handle inside the simulator | `executor.rs` |
+//! | the syncs and round trips that a request waits for | `waits.rs` |
 //! | shrinking a failing seed to a script | `shrink.rs`, `script/` |
 
 mod action;
@@ -67,6 +68,7 @@ pub mod script;
 pub mod shrink;
 mod trace;
 pub mod violation;
+pub mod waits;
 pub mod workload;
 mod world;
 
@@ -183,7 +185,18 @@ pub fn replay_layer(
 fn setup(run: Run, real: Option<Rc<dyn RealTables>>) -> Setup<'static> {
     let Run { seed, nodes, seconds, mutant, beyond, watched } = run;
     let fault_ns = seconds * base::time::SECOND;
-    Setup { seed, nodes, fault_ns, mutant, beyond, watched, script: None, real, layer: None }
+    Setup {
+        seed,
+        nodes,
+        fault_ns,
+        mutant,
+        beyond,
+        watched,
+        script: None,
+        real,
+        layer: None,
+        steady: None,
+    }
 }
 
 /// Runs what a script of whole nodes says.
@@ -194,7 +207,18 @@ pub fn replay(script: &Script, watched: bool, reader: Option<&mut dyn FnMut(&str
 fn scripted(script: &Script, watched: bool) -> Setup<'_> {
     let Script { seed, nodes, mutant, beyond, until: fault_ns, .. } = *script;
     let script = Some(script);
-    Setup { seed, nodes, fault_ns, mutant, beyond, watched, script, real: None, layer: None }
+    Setup {
+        seed,
+        nodes,
+        fault_ns,
+        mutant,
+        beyond,
+        watched,
+        script,
+        real: None,
+        layer: None,
+        steady: None,
+    }
 }
 
 fn play(setup: &Setup<'_>, reader: Option<&mut dyn FnMut(&str)>) -> Report {

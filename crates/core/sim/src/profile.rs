@@ -168,6 +168,18 @@ pub struct Profile {
     pub value_bytes_max: u64,
     /// What else is unusual about it.
     pub scenarios: Scenarios,
+    /// Whether syncs of the log and messages between nodes take exactly their least times, and all
+    /// else takes none.
+    pub is_steady: bool,
+}
+
+/// The times of a world in which nothing varies.
+#[derive(Clone, Copy, Debug)]
+pub struct Steady {
+    /// Of every sync of the log.
+    pub sync_ns: u64,
+    /// Of every message between nodes.
+    pub latency_ns: u64,
 }
 
 fn log_between(random: &mut Random, low: u64, high: u64) -> u64 {
@@ -234,6 +246,7 @@ impl Profile {
             patience_ns: log_between(random, 200 * MILLISECOND, 6 * SECOND),
             value_bytes_max: log_between(random, 1, 1024),
             scenarios: Scenarios::default(),
+            is_steady: false,
             options,
         };
         profile.draw_disks(random);
@@ -270,6 +283,15 @@ impl Profile {
         self.faults.retain(stays);
         (self.damages, self.steppers) = (false, 0);
         self.options.lost_ns = log_between(random, 300 * MILLISECOND, 10 * SECOND);
+    }
+
+    /// A steady world has default options and exact clocks.
+    pub fn suit_steady(&mut self, Steady { sync_ns, latency_ns }: Steady) {
+        (self.is_steady, self.sync_ns, self.latency_ns) = (true, sync_ns, latency_ns);
+        (self.turn_ns, self.drift_ppm, self.wall_spread_ns) = (0, 0, 0);
+        (self.options, self.scenarios) = Default::default();
+        self.wal = WalOptions { segment_bytes: 4 << 20, ..WalOptions::default() };
+        self.patience_ns = 5 * SECOND;
     }
 
     /// A world in which disks become full has small ones, and clients whose values fill them.

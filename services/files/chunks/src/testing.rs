@@ -41,6 +41,7 @@ struct Contents {
     /// Each file's bytes, and how many of them are synced.
     files: BTreeMap<String, (Vec<u8>, usize)>,
     capacity: Option<u64>,
+    syncs: u32,
     failing_syncs: bool,
     is_broken: bool,
 }
@@ -162,6 +163,7 @@ impl Appender for (MemoryDisk, String) {
         if let Some((file, synced)) = contents.files.get_mut(&self.1) {
             *synced = file.len();
         }
+        contents.syncs += 1;
         Ok(())
     }
 
@@ -174,7 +176,17 @@ impl Appender for (MemoryDisk, String) {
 #[derive(Clone)]
 pub struct MemoryCluster {
     options: Options,
+    times: Option<Times>,
     nodes: Arc<Mutex<BTreeMap<u64, MemoryNode>>>,
+}
+
+/// The fixed times of calls between nodes. What a node does on its own disk takes none.
+#[derive(Clone, Copy, Debug)]
+pub struct Times {
+    /// Of a request, and of its answer.
+    pub one_way: Duration,
+    /// Of each sync that the called node makes.
+    pub sync: Duration,
 }
 
 struct MemoryNode {
@@ -195,9 +207,15 @@ struct Reads {
 impl MemoryCluster {
     /// Starts `count` nodes with empty disks.
     pub fn new(db: &Database, count: u64, options: Options) -> MemoryCluster {
-        let cluster = MemoryCluster { options, nodes: Arc::default() };
+        let cluster = MemoryCluster { options, times: None, nodes: Arc::default() };
         (1..=count).for_each(|node| cluster.start(db, node, MemoryDisk::default()));
         cluster
+    }
+
+    /// The nodes that start from now on make calls that take these times, instead of random ones.
+    #[must_use]
+    pub fn with_times(self, times: Times) -> MemoryCluster {
+        MemoryCluster { times: Some(times), ..self }
     }
 
     /// Starts or restarts a node on a disk.
@@ -288,15 +306,20 @@ impl MemoryCluster {
         node: u64,
         serve: impl FnOnce(Store, Arc<Mutex<Reads>>) -> F + Send + 'static,
     ) -> Later<Result<Bytes, String>> {
-        let found = locked(&self.nodes).get(&node).map(|it| (it.store.clone(), it.reads.clone()));
+        let parts = |it: &MemoryNode| (it.store.clone(), it.reads.clone(), it.disks.clone());
+        let (found, times) = (locked(&self.nodes).get(&node).map(parts), self.times);
         Box::pin(async move {
-            let (store, reads) = found.ok_or("the node has been removed")?;
-            let delay = Duration::from_millis(store.0.db.random() % 20);
+            let (store, reads, disks) = found.ok_or("the node has been removed")?;
+            let random = || Duration::from_millis(store.0.db.random() % 20);
+            let (delay, sync) =
+                times.map_or_else(|| (random(), Duration::ZERO), |it| (it.one_way, it.sync));
             store.0.db.sleep(delay).await;
             let is_up = || (!store.0.stopped.load(SeqCst)).then_some(()).ok_or("the node is down");
             is_up()?;
+            let syncs = || disks.iter().map(|disk| locked(&disk.0).syncs).sum::<u32>();
+            let before = syncs();
             let answer = serve(store.clone(), reads).await;
-            store.0.db.sleep(delay).await;
+            store.0.db.sleep(delay + sync * syncs().saturating_sub(before)).await;
             is_up()?;
             answer
         })

@@ -54,6 +54,9 @@ impl World<'_> {
         if self.random.disks.chance(1, 200) {
             pause *= 20;
         }
+        if self.profile.is_steady {
+            pause = sync_ns;
+        }
         let host = &self.hosts[number];
         let (factor, until) = host.slow;
         if self.now < until {

@@ -10,7 +10,7 @@ use super::real_tables::ShadowTables;
 use super::segments::SegmentsThread;
 use super::{CLUSTER, Event, World};
 use crate::clock::HostClock;
-use crate::executor::SERVICE_CONNS;
+use crate::executor::{SERVICE_CONNS, TREE_CONNS};
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::profile::Profile;
@@ -32,8 +32,6 @@ use storage::wal::{Position, Tickets, Wal, WalError, WalOptions};
 
 /// Connections of the world itself, which speak to the node without a gateway.
 pub const OWN_CONNS: u64 = 1 << 60;
-/// Connections to the tree.
-pub const TREE_CONNS: u64 = 1 << 59;
 
 /// So small that even the simulator's batches are cut and overtaken in the log's queue.
 const SLICE_BYTES: usize = 256;
@@ -143,7 +141,10 @@ impl Host {
             wal: None,
             wal_options: WalOptions { owner: incarnation.0, ..profile.wal.clone() },
             incarnation,
-            log_queue: WriteQueue::with_slices(SLICE_BYTES),
+            log_queue: match profile.is_steady {
+                true => WriteQueue::default(),
+                false => WriteQueue::with_slices(SLICE_BYTES),
+            },
             tickets: Tickets::default(),
             syncing: None,
             maintaining: false,
@@ -573,6 +574,9 @@ impl World<'_> {
 
     pub(super) fn helper_pause(&mut self) -> u64 {
         let sync_ns = self.profile.sync_ns;
+        if self.profile.is_steady {
+            return 0;
+        }
         match self.random.disks.chance(1, 50) {
             true => self.random.disks.below(sync_ns * 400),
             false => self.random.disks.below(sync_ns * 8),

@@ -82,6 +82,9 @@ impl Links {
 impl World<'_> {
     fn latency(&mut self) -> u64 {
         let base = self.profile.latency_ns;
+        if self.profile.is_steady {
+            return base;
+        }
         let random = &mut self.random.network;
         let usual = base + random.below(base + 1);
         if !random.chance(1, self.profile.tail_one_in) {

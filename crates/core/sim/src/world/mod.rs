@@ -35,7 +35,7 @@ use crate::clock::HostClock;
 use crate::executor::{Executor, Program};
 use crate::marks::{Mark, Marks};
 use crate::mutant::Mutant;
-use crate::profile::Profile;
+use crate::profile::{Profile, Steady};
 use crate::script::{Kind, Script};
 use crate::trace::{Line, Trace};
 use crate::violation::Checker;
@@ -375,6 +375,8 @@ pub(crate) struct Setup<'a> {
     pub real: Option<Rc<dyn RealTables>>,
     /// What runs on the handle beside the clients.
     pub layer: Option<Program<'a>>,
+    /// The times of syncs and messages, if they are not to be drawn.
+    pub steady: Option<Steady>,
 }
 
 /// One simulated cluster with its clients.
@@ -447,6 +449,9 @@ impl<'a> World<'a> {
         if setup.beyond {
             profile.go_beyond();
         }
+        if let Some(steady) = setup.steady {
+            profile.suit_steady(steady);
+        }
         let founders =
             setup.script.map_or_else(|| growth::founders(setup), |script| script.founders);
         if founders > 0 {
@@ -497,7 +502,7 @@ impl<'a> World<'a> {
         let mut draw = Random::new(setup.seed ^ TREES);
         let tree_clients = tree_clients(&mut draw);
         clients.extend(Client::draw_climbers(tree_clients, &mut draw));
-        profile.linearizable = draw.chance(1, 2);
+        profile.linearizable = draw.chance(1, 2) && !profile.is_steady;
         let mut draw = Random::new(setup.seed ^ TRAVELS);
         let travellers = if draw.chance(1, 3) { draw.between(2, 3) } else { 0 };
         clients.extend(Client::draw_travellers(travellers, &mut draw));

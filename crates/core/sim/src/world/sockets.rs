@@ -1,8 +1,9 @@
 //! Clients' connections: RESP bytes in both directions, in order, until one end is gone.
 
-use super::hosts::{HostInput, TREE_CONNS};
+use super::hosts::HostInput;
 use super::layer::LAYER;
 use super::{Event, World};
+use crate::executor::TREE_CONNS;
 use crate::marks::Mark;
 use crate::mutant::Mutant;
 use crate::trace::Line;
@@ -45,7 +46,7 @@ impl Sockets {
 
 impl World<'_> {
     fn client_latency(&mut self) -> u64 {
-        let base = self.profile.latency_ns;
+        let base = if self.profile.is_steady { 0 } else { self.profile.latency_ns };
         base / 2 + self.random.clients.below(base + 1)
     }
 

@@ -12,4 +12,5 @@ mod ranges;
 mod scripts;
 mod seeds;
 mod shrink;
+mod waits;
 mod wires;

@@ -18,6 +18,7 @@ pub struct Network(Arc<Mutex<State>>);
 struct State {
     members: BTreeMap<u64, Member>,
     joins: u64,
+    delay: Duration,
     delay_max: Duration,
     lost_percent: u64,
 }
@@ -61,7 +62,12 @@ impl Network {
         drop(removed);
     }
 
-    /// From now on, each message between two nodes is delayed by up to `delay_max`, and
+    /// From now on, each message between two nodes takes so long.
+    pub fn set_delay(&self, delay: Duration) {
+        locked(&self.0).delay = delay;
+    }
+
+    /// From now on, each message between two nodes is delayed by up to `delay_max` more, and
     /// `lost_percent` of them never arrive.
     pub fn set_faults(&self, delay_max: Duration, lost_percent: u64) {
         let mut state = locked(&self.0);
@@ -96,9 +102,9 @@ impl Endpoint {
     }
 
     async fn travel(&self, to: u64) {
-        let (delay_max, lost_percent) = {
+        let (delay, delay_max, lost_percent) = {
             let state = locked(&self.network.0);
-            (state.delay_max, state.lost_percent)
+            (state.delay, state.delay_max, state.lost_percent)
         };
         if to == self.node {
             return;
@@ -107,7 +113,7 @@ impl Endpoint {
             std::future::pending::<()>().await;
         }
         let delay_us = self.db.random() % (delay_max.as_micros() as u64 + 1);
-        self.db.sleep(Duration::from_micros(delay_us)).await;
+        self.db.sleep(delay + Duration::from_micros(delay_us)).await;
     }
 }
 

@@ -19,6 +19,7 @@ mod lossy;
 mod model;
 mod run;
 mod shared;
+mod waits;
 
 use handle::Later;
 use handle::db::{Database, Memory};

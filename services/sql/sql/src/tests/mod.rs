@@ -18,6 +18,7 @@ mod staleness;
 mod statement_events;
 mod templates;
 mod views;
+mod waits;
 mod xa;
 
 use kit::testing::Cluster;
