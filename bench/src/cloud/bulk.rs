@@ -73,7 +73,8 @@ impl BusyCluster<'_> {
     pub fn measure(&mut self, bulk: Bulk) -> io::Result<Disturbed> {
         self.zones.volumes.release()?;
         if matches!(bulk, Bulk::Merge | Bulk::Backup) && self.keys.is_none() {
-            self.keys = Some(self.store("stored", ZONES)?);
+            self.create("stored", ZONES);
+            self.keys = Some(self.fill("stored")?);
         }
         match bulk {
             Bulk::Producer => self.produce(),
@@ -130,8 +131,11 @@ impl BusyCluster<'_> {
         let merged = || self.nodes.total("underpin_compaction_written_bytes_total");
         overwrite_until_flush()?;
         self.zones.volumes.until_quiet()?;
-        let (sets, before) = (self.connect()?, merged()?);
+        let sets = self.connect()?;
+        // Otherwise the merge could be over before the flush is noticed.
+        self.zones.volumes.limit(self.speed)?;
         overwrite_until_flush()?;
+        let before = merged()?;
         self.beside(Bulk::Merge, sets, || {
             let started = Instant::now();
             while started.elapsed() < wait::READY {
@@ -162,10 +166,10 @@ impl BusyCluster<'_> {
     /// A shard with two replicas moves one of them to the node that leads the `SET`s.
     fn move_replica(&self) -> io::Result<Disturbed> {
         let receiver = cluster::leader(self.nodes.servers()) as i64 + 1;
-        self.store("moved", 2)?;
+        self.create("moved", 2);
         let others = Vec::from_iter((1..=ZONES as i64).filter(|node| *node != receiver));
         self.move_to("moved", &others)?;
-        self.zones.volumes.until_quiet()?;
+        self.fill("moved")?;
         let leader = wait::until("the shard's leader", wait::READY, || {
             self.shard("moved").ok()?.field("leader")?.number().filter(|it| others.contains(it))
         });
@@ -174,12 +178,15 @@ impl BusyCluster<'_> {
         })
     }
 
-    /// Creates a bucket of one shard, and fills it.
-    fn store(&self, bucket: &'static str, replicas: usize) -> io::Result<Keys> {
+    /// Creates a bucket of one shard.
+    fn create(&self, bucket: &str, replicas: usize) {
         let (address, replicas) = (self.nodes.servers().address(0), replicas.to_string());
         let create = ["UNDERPIN.BUCKET", "CREATE", bucket, "SHARDS", "1", "COPIES", &replicas];
         resp::ask_patiently(address, &create);
-        let mut keys = Keys::new(address, STORED_KEYS);
+    }
+
+    fn fill(&self, bucket: &'static str) -> io::Result<Keys> {
+        let mut keys = Keys::new(self.nodes.servers().address(0), STORED_KEYS);
         keys.database = bucket;
         keys.load()?;
         self.zones.volumes.until_quiet().map(|()| keys)
@@ -193,7 +200,7 @@ impl BusyCluster<'_> {
         shard.ok_or_else(|| io::Error::other(format!("no shard of {bucket} is in {shards:?}")))
     }
 
-    /// Moves the replicas of a bucket's shard to these nodes, and waits until they are there.
+    /// Moves the replicas of a bucket's shard to these nodes, and waits until all have its data.
     fn move_to(&self, bucket: &str, nodes: &[i64]) -> io::Result<()> {
         let (started, mut is_asked) = (Instant::now(), false);
         while started.elapsed() < 2 * wait::READY {
@@ -201,10 +208,11 @@ impl BusyCluster<'_> {
             let number = |name| shard.field(name).and_then(Reply::number).unwrap_or_default();
             let placed = shard.field("nodes").map(Reply::items).unwrap_or_default();
             let is_wanted = |node: &Reply| node.number().is_some_and(|it| nodes.contains(&it));
-            if number("moving") == 0 && placed.iter().all(is_wanted) {
+            let is_placed = number("moving") == 0 && placed.iter().all(is_wanted);
+            if is_placed && self.have_applied_alike(number("shard"), nodes) {
                 return Ok(());
             }
-            if number("moving") == 0 && !is_asked {
+            if number("moving") == 0 && !is_placed && !is_asked {
                 let mut words = vec!["UNDERPIN.SHARD".to_owned(), "MOVE".to_owned()];
                 words.extend([number("shard")].iter().chain(nodes).map(i64::to_string));
                 let reply = resp::reply(self.nodes.servers().address(0), &words);
@@ -213,6 +221,17 @@ impl BusyCluster<'_> {
             thread::sleep(POLL);
         }
         Err(io::Error::other(format!("the shard of {bucket} has not moved to the nodes {nodes:?}")))
+    }
+
+    /// A replica that does not vote counts as moved before it has the data.
+    fn have_applied_alike(&self, shard: i64, nodes: &[i64]) -> bool {
+        let applied = |node: &i64| {
+            let status = cluster::status(self.nodes.servers().address(*node as usize - 1))?;
+            let replica = status["shards"].as_array()?.iter().find(|it| it["shard"] == shard)?;
+            replica["applied"].as_u64().filter(|index| *index > 0)
+        };
+        let indexes: Option<Vec<u64>> = nodes.iter().map(applied).collect();
+        indexes.is_some_and(|indexes| indexes.iter().all(|index| *index == indexes[0]))
     }
 
     /// Opens the connections of the `SET`s. Consecutive ones are in different zones.
@@ -255,10 +274,15 @@ impl BusyCluster<'_> {
         };
         let ([mib_per_s, volume_mib_per_s], zones) =
             paced::during_in_groups::<_, ZONES>(&mut clients, ZONES * SETS_PER_S, rates)?;
-        if matches!(bulk, Bulk::Producer | Bulk::Upload) && volume_mib_per_s < mib_per_s / 2.0 {
+        let writers = match bulk {
+            Bulk::Producer | Bulk::Upload | Bulk::Merge => ZONES,
+            Bulk::Move => 1,
+            Bulk::Backup => 0,
+        };
+        if volume_mib_per_s * (ZONES as f64) < mib_per_s * writers as f64 / 2.0 {
             return Err(io::Error::other(format!(
                 "{} wrote {mib_per_s:.1} MiB/s, but the volumes took only {volume_mib_per_s:.1}: \
-                 the nodes write in a way that preload.c does not count",
+                 the work is unfinished, or preload.c does not count its writes",
                 bulk.title()
             )));
         }
