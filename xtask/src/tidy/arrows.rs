@@ -147,6 +147,7 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "sql-admin",
             "sql-cli",
             "topics",
+            "sim",
         ],
     ),
     (
