@@ -209,6 +209,17 @@ impl Node {
         self.core.has_slow_syncs = are_slow;
     }
 
+    /// The options, for a change while the node runs. A change of one that a part has copied, such as
+    /// those of Raft and of the engine, does not reach that part.
+    pub fn options_mut(&mut self) -> &mut Options {
+        &mut self.core.options
+    }
+
+    /// The keyspace notifications that this node publishes.
+    pub fn keyspace_events_mut(&mut self) -> &mut state::keyspace::events::Events {
+        &mut self.core.events
+    }
+
     /// What was done since this was last asked.
     pub fn take_work(&mut self) -> Work {
         std::mem::take(&mut self.core.work)
