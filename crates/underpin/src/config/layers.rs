@@ -7,7 +7,6 @@ use super::{Address, Config, PeerTls, Tls, Value, optional_listeners, proxies};
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
-use gateway::resp::{ClusterMode, Discovery};
 use host::local::Security;
 use host::proxies::ByListener;
 use host::sizing::{self, Sharing, Sizes};
@@ -15,7 +14,6 @@ use kit::secrets::Keys;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -275,7 +273,7 @@ impl Loaded {
                     || matches!(setting.section, "listen" | "storage" | "secrets" | "proxies")
                     || matches!(setting.full_name, sizing::REQUESTS | sizing::IO_THREADS)
                     || sql::cache_sizes(0).iter().any(|(name, _)| *name == setting.full_name)
-                    || matches!(setting.kind, Kind::List(_));
+                    || matches!(setting.kind, Kind::Plain(kit::settings::Kind::List(_)));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
             }
@@ -299,9 +297,6 @@ impl Loaded {
         let security = Security {
             proxies: self.proxies(&mut problems),
             keys: self.keys(&mut problems),
-            metrics_need_login: self.text("auth.metrics") == "login",
-            ids_for_anyone: self.text("auth.ids") == "open",
-            session_lifetime: Duration::from_secs(self.number("auth.session_s")),
             compared: super::scope::compared(self, password.as_deref(), &zookeeper_users),
         };
         let closed = password.is_some() || self.login_required();
@@ -333,15 +328,13 @@ impl Loaded {
             zookeeper: self.address("listen.zookeeper"),
             http: self.address("listen.http"),
             listeners: self.addresses("listen", optional_listeners()),
-            services: super::services::values(|name| Some(self.values.get(name)?.0.clone())),
+            settings: super::services::configured(self),
             cluster: ClusterId(self.cluster()),
             peers,
             secret,
             audit: self.path("audit.file").map(|path| host::Audit {
                 path,
                 bytes_max: self.numbers().get("audit.rotate_bytes").copied(),
-                key_writes: self.text("audit.key_writes") == "on",
-                service_writes: self.text("audit.service_writes") == "on",
             }),
             collector: match self.values.get("traces.endpoint") {
                 Some((Value::Text(url), _)) => Some(Collector::parse(url).expect("it was read")),
@@ -354,37 +347,17 @@ impl Loaded {
             security,
             zookeeper_users,
             zookeeper_open_to_anyone: self.is_tree_open_to_anyone(),
-            zookeeper_linearizable: self.text("zookeeper.reads") == "linearizable",
             zookeeper_words: self.shows(&["listen.zookeeper"]),
             zookeeper_names: self.shows(&["listen.zookeeper", "listen.http"]),
-            zookeeper_quotas: self.text("zookeeper.quotas") == "enforced",
             zookeeper_super: match self.values.get("auth.zookeeper_super") {
                 Some((Value::Secret(digest), _)) => Some(digest.clone()),
                 _ => None,
             },
             compresses_tables: self.text("storage.compression") == "lz4",
-            holds_upgrade: self.text("upgrade.finalize") == "manual",
             lease_reads: self.text("raft.reads") == "lease",
-            multicast_channels: self.list("pubsub.multicast_channels").to_vec(),
-            discovery: self.discovery(),
             numbers: self.numbers(),
             log_level: self.text("logging.level").parse().expect("a choice of the table"),
         })
-    }
-
-    fn discovery(&self) -> Discovery {
-        let cluster_mode = match self.text("redis.cluster_mode") {
-            "on" => ClusterMode::On,
-            "announced" => ClusterMode::Announced,
-            _ => ClusterMode::Off,
-        };
-        let sentinel_masters = match self.values.get("redis.sentinel_masters") {
-            Some((Value::List(names), _)) if !names.is_empty() => names.clone(),
-            _ => Discovery::default().sentinel_masters,
-        };
-        let lists_all_clients = self.text("redis.client_list") == "cluster";
-        let shows_replicas_to_all = self.text("redis.replicas_shown_to") == "all";
-        Discovery { sentinel_masters, cluster_mode, shows_replicas_to_all, lists_all_clients }
     }
 
     /// Whether no source gives a setting that has a default.

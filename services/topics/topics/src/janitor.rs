@@ -5,7 +5,7 @@
 use crate::compaction;
 use crate::lag::Survey;
 use crate::lag_history::LagHistory;
-use crate::{Result, Topics, purge, quota};
+use crate::{Result, Topics, defaults, purge, quota};
 use kit::Context;
 use kit::metrics::{Gauge, GaugeSet, Registry};
 use kit::resources::tasks::supervise;
@@ -37,6 +37,10 @@ pub fn start(context: &Context, topics: &Topics, history: &LagHistory) {
     let metrics =
         (LagMetrics::new(context.metrics(), history), QuotaMetrics::new(context.metrics()));
     let (context, topics) = (context.clone(), topics.clone());
+    let (own, inheriting) = (context.clone(), topics.clone());
+    db.spawn(supervise("topics-defaults", move || {
+        defaults::follow(own.clone(), inheriting.clone())
+    }));
     let tidy = move || keep_tidy(context.clone(), topics.clone(), metrics.clone());
     db.spawn(supervise("topics-tidying", tidy));
     db.spawn(supervise("topics-compaction", move || keep_compact(node, compacted.clone())));
@@ -56,10 +60,14 @@ async fn keep_tidy(
             quotas.report(Default::default());
             continue;
         }
-        for error in
-            [tidy(&topics).await, quotas.measure(&topics).await, metrics.measure(&topics).await]
-                .into_iter()
-                .filter_map(Result::err)
+        for error in [
+            defaults::adopt_if_first(&context, &topics).await,
+            tidy(&topics).await,
+            quotas.measure(&topics).await,
+            metrics.measure(&topics).await,
+        ]
+        .into_iter()
+        .filter_map(Result::err)
         {
             tracing::debug!(%error, "could not tidy the topics or measure them");
         }

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `catalog` | which topics exist; creating, changing and deleting them |
 //! | `config` | a topic's configuration |
+//! | [`defaults`] | the cluster's defaults for that configuration |
 //! | [`records`] | records, batches and their compression |
 //! | `partition` | producing to a partition and reading it |
 //! | `sequences` | producers that outlive the deletion of their topic |
@@ -35,6 +36,7 @@ mod cli;
 pub mod commits;
 mod compaction;
 mod config;
+pub mod defaults;
 mod error;
 mod groups;
 pub mod held;
@@ -79,6 +81,7 @@ use rounds::Round;
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
     name: "topics",
+    settings: defaults::SETTINGS,
     actions: permissions::ALL,
     tab: Some(Tab {
         id: "topics",

@@ -2,7 +2,8 @@
 
 mod acls;
 mod admin;
-pub mod cluster;
+pub mod broker_configs;
+mod cluster;
 mod commits;
 mod configs;
 mod credentials;
