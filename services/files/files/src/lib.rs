@@ -93,7 +93,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let namespace = Namespace::new(
         context.database().clone(),
         peers::start_store(context, settings::store_options(settings))?,
-        settings.choice("redundancy").parse()?,
+        settings.live(settings::redundancy),
         namespace::events::Events::new(context.database(), context.metrics()),
     );
     let metrics = metrics::Metrics::start(context, &namespace.chunks);

@@ -50,7 +50,7 @@ pub struct Namespace {
     pub db: Database,
     pub chunks: Store,
     /// For buckets that name none.
-    pub redundancy: Redundancy,
+    pub redundancy: kit::Live<Redundancy>,
     pub events: events::Events,
     /// What the request that uses this clone has [looked up](Namespace::look_up).
     pub prefetched: Option<Arc<lookup::Prefetched>>,
@@ -62,7 +62,7 @@ impl Namespace {
     pub fn new(
         db: Database,
         chunks: Store,
-        redundancy: Redundancy,
+        redundancy: kit::Live<Redundancy>,
         events: events::Events,
     ) -> Namespace {
         let (bucket_reads, first_shard) = Default::default();
@@ -81,7 +81,7 @@ impl Namespace {
 
     /// How new objects of a bucket are stored.
     pub fn redundancy_of(&self, bucket: &Bucket) -> Redundancy {
-        bucket.redundancy.unwrap_or(self.redundancy)
+        bucket.redundancy.unwrap_or_else(|| self.redundancy.get())
     }
 }
 
