@@ -1,7 +1,7 @@
 """A real control plane on loopback, and a stand-in for the kubelet.
 
 UNDERPIN_KUBERNETES is the directory with etcd, kube-apiserver, kube-controller-manager, kubectl and
-helm. No scheduler runs, so a deleted pod disappears at once, before its process is stopped.
+helm. No scheduler runs, so the stand-in also binds each pod to a machine.
 """
 
 import base64
@@ -10,6 +10,7 @@ import json
 import os
 import secrets
 import shlex
+import shutil
 import socket
 import subprocess
 import time
@@ -19,6 +20,7 @@ import requests
 from shell import HERE, PATIENCE
 
 PODS = "/api/v1/namespaces/default/pods"
+ZONE = "topology.kubernetes.io/zone"
 
 
 def free_ports(count):
@@ -70,7 +72,8 @@ class ControlPlane(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
-    def start(self):
+    def start(self, labels_pods=True):
+        """With `labels_pods`, a pod gets the zone of its machine as a label, as from 1.35 on."""
         port, *ports = free_ports(3)
         self.url, token = f"https://127.0.0.1:{port}", secrets.token_hex()
         etcd, peer = (f"http://127.0.0.1:{it}" for it in ports)
@@ -93,14 +96,19 @@ class ControlPlane(contextlib.ExitStack):
             --tls-cert-file api.pem --tls-private-key-file api.key --token-auth-file tokens.csv
             --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/24
             --service-account-issuer test --service-account-key-file api.key
-            --service-account-signing-key-file api.key""")
+            --service-account-signing-key-file api.key
+            --feature-gates PodTopologyLabelsAdmission={str(labels_pods).lower()}""")
         deadline = time.monotonic() + PATIENCE
         while not self.run("kubectl get --raw /readyz && kubectl get namespace default")[0]:
             assert server.poll() is None and time.monotonic() < deadline, f"see {self.work}"
             time.sleep(1)
         self.spawn("""kube-controller-manager --kubeconfig kubeconfig --secure-port 0
             --leader-elect=false
-            --controllers statefulset,deployment,replicaset,disruption,serviceaccount""")
+            --controllers statefulset,deployment,replicaset,disruption,serviceaccount,job""")
+        for n in range(5):
+            machine = {"name": f"machine-{n}", "labels": {ZONE: f"zone-{n % 3}"}}
+            made = self.session.post(f"{self.url}/api/v1/nodes", json={"metadata": machine})
+            made.raise_for_status()
 
     def get(self, path):
         answer = self.session.get(self.url + path, timeout=PATIENCE)
@@ -116,6 +124,8 @@ class Kubelet:
         self.pods, self.pids, self.ready = {}, {}, set()
         # The pods that were stopped, each with the pods that were ready at that time.
         self.stopped = []
+        # By image, the binaries that run in place of UNDERPIN_BIN.
+        self.binaries = {}
         shell.run(f'source "{HERE}/pods.sh"')
 
     def until(self, what, condition):
@@ -125,39 +135,70 @@ class Kubelet:
             time.sleep(0.5)
 
     def synchronize(self):
-        wanted = {it["metadata"]["name"]: it for it in self.plane.get(PODS)["items"]}
-        for name, pod in list(self.pods.items()):
-            if name not in wanted or wanted[name]["metadata"]["uid"] != pod["metadata"]["uid"]:
-                self.stop(name)
-        for name, pod in wanted.items():
-            if name not in self.pods:
+        self.refresh_volumes()
+        for pod in self.plane.get(PODS)["items"]:
+            name, metadata = pod["metadata"]["name"], pod["metadata"]
+            if "deletionTimestamp" in metadata:
+                if name in self.pods:
+                    self.stop(name)
+                options = {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}}
+                self.plane.session.delete(f"{self.plane.url}{PODS}/{name}", json=options)
+                shutil.rmtree(self.work / f"volumes/{name}-tmp", ignore_errors=True)
+            elif "nodeName" not in pod["spec"]:
+                self.bind(name)
+            elif pod["status"]["phase"] in ["Succeeded", "Failed"]:
+                pass
+            elif name in self.pods and self.is_running(name):
+                self.probe(name, pod)
+            elif name in self.pods and pod["spec"]["restartPolicy"] == "Never":
+                code = self.shell.run(f"wait {self.pids.pop(name)} || echo $?")
+                self.report(self.pods.pop(name), {"phase": "Failed" if code else "Succeeded"})
+            else:
                 self.start(name, pod)
-            elif self.shell.run(f"test -e /proc/{self.pids[name]} || echo ended"):
-                self.start(name, pod)
-            self.probe(name, pod)
+                self.probe(name, pod)
+
+    def is_running(self, name):
+        return not self.shell.run(f"test -e /proc/{self.pids[name]} || echo ended")
+
+    def bind(self, name):
+        number = name.removeprefix("underpin-")
+        target = {"kind": "Node", "name": f"machine-{number if number.isdigit() else 0}"}
+        binding = {"metadata": {"name": name}, "target": target}
+        self.plane.session.post(f"{self.plane.url}{PODS}/{name}/binding", json=binding)
 
     def command(self, name, words):
         return f"(enter {name} {self.host(name)} {words})"
 
     def host(self, name):
-        return "archiver" if "archiver" in name else f"{name}.underpin.default.svc"
+        is_node = name.removeprefix("underpin-").isdigit()
+        return f"{name}.underpin.default.svc" if is_node else "others"
 
     def start(self, name, pod):
         spec, root = pod["spec"], self.work / "pods" / name
         [container], user = spec["containers"], spec["securityContext"]
-        volumes, lines = {it["name"]: it for it in spec["volumes"]}, []
-        for mount in container["volumeMounts"]:
+        root.mkdir(parents=True, exist_ok=True)
+        volumes, lines = {it["name"]: it for it in spec.get("volumes", [])}, []
+        for mount in container.get("volumeMounts", []):
             source = self.volume(name, volumes[mount["name"]], user["fsGroup"])
             target = root / mount["mountPath"].lstrip("/")
             target.mkdir(parents=True, exist_ok=True)
             lines.append(shlex.join(["mount", "--bind", str(source), str(target)]))
-        variables = [f"{it['name']}={self.variable(name, it)}" for it in container["env"]]
+        variables = [f"{it['name']}={self.variable(pod, it)}" for it in container["env"]]
         chroot = f"chroot --userspec {user['runAsUser']}:{user['runAsGroup']} ."
         lines.append(f'exec {chroot} env -i PATH=/opt:/usr/bin {shlex.join(variables)} "$@"')
+        if binary := self.binaries.get(container["image"]):
+            lines.insert(0, shlex.join(["mount", "--bind", binary, "opt/underpin"]))
         (root / "enter").write_text("\n".join(lines))
         command = self.command(name, shlex.join(container["command"]))
         self.pids[name] = int(self.shell.run(f'{command} &>> "{root}.log" & echo $!'))
         self.pods[name] = pod
+
+    def refresh_volumes(self):
+        """Brings the files of ConfigMaps up to date in the running pods."""
+        for name, pod in self.pods.items():
+            for volume in pod["spec"].get("volumes", []):
+                if "configMap" in volume:
+                    self.volume(name, volume, pod["spec"]["securityContext"]["fsGroup"])
 
     def stop(self, name):
         self.ready.discard(name)
@@ -175,7 +216,11 @@ class Kubelet:
             case {"value": value}:
                 return value
             case {"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}:
-                return pod
+                return pod["metadata"]["name"]
+            case {"valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}:
+                return pod["spec"]["nodeName"]
+            case {"valueFrom": {"fieldRef": {"fieldPath": path}}} if ZONE in path:
+                return pod["metadata"]["labels"].get(ZONE, "")
             case {"valueFrom": {"secretKeyRef": {"name": name, "key": key}}}:
                 return self.secret(name)[key]
         raise AssertionError(variable)
@@ -198,8 +243,9 @@ class Kubelet:
         os.chown(directory, 0, group)
         directory.chmod(0o2770)
         for file, text in files.items():
-            (directory / file).write_text(text)
-            (directory / file).chmod(mode)
+            (directory / "new").write_text(text)
+            (directory / "new").chmod(mode)
+            (directory / "new").replace(directory / file)
         return directory
 
     def probe(self, name, pod):
@@ -212,13 +258,13 @@ class Kubelet:
             ready = not self.shell.run(f"curl -fsk -m 5 -o /dev/null {url} || echo failed")
         (self.ready.add if ready else self.ready.discard)(name)
         conditions = [{"type": "Ready", "status": str(ready)}]
+        self.report(pod, {"phase": "Running", "conditions": conditions})
+
+    def report(self, pod, status):
         # The uid keeps a late report from reaching the pod's successor.
-        patch = {
-            "metadata": {"uid": pod["metadata"]["uid"]},
-            "status": {"phase": "Running", "conditions": conditions},
-        }
+        patch = {"metadata": {"uid": pod["metadata"]["uid"]}, "status": status}
         self.plane.session.patch(
-            f"{self.plane.url}{PODS}/{name}/status",
+            f"{self.plane.url}{PODS}/{pod['metadata']['name']}/status",
             json.dumps(patch),
             headers={"Content-Type": "application/merge-patch+json"},
             timeout=PATIENCE,

@@ -15,6 +15,6 @@ enter() {
         source ./enter' - "${@:3}"
 }
 
-for n in 0 1 2; do connect underpin-$n.underpin.default.svc $((n + 1)); done
-connect archiver 9
+for n in 0 1 2 3 4; do connect underpin-$n.underpin.default.svc $((n + 1)); done
+connect others 9
 echo "10.0.0.1 underpin-clients.default.svc" >> /etc/hosts

@@ -8,8 +8,18 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The number of nodes, from 1 to 9. It cannot be changed after the installation.
+# The number of nodes. A cluster is installed with 1 to 9. An upgrade with a higher number adds nodes.
+# One with a lower number first moves the data off the last pods, so give it a long --timeout.
 nodes: 3
+# The number of nodes at the installation, which Helm looks up. A tool that only renders the chart,
+# such as Argo CD, needs it here before `nodes` is changed.
+founders: null
+
+# Where a pod finds the zone that it tells the cluster:
+#   pod       in its label topology.kubernetes.io/zone, which Kubernetes sets from 1.35 on
+#   machines  also in that label of its machine, which Helm must be allowed to list
+#   none      nowhere, so the zones of `underpin node zone` stay
+zones: pod
 
 # A Secret with the keys id, secret, key and password. By default it has the name of the release.
 # Never replace its key, which seals the stored secrets.
@@ -22,7 +32,7 @@ tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt. With it, nodes and clients must use TLS.
   secretName: ""
 
-# The addresses that clients are told, as a list of HOST:PORT with one entry for each node. Kafka's
+# The addresses that clients are told, as a list of HOST:PORT with an entry for each node. Kafka's
 # clients connect to every node, by default under its pod's name.
 advertised: {}
 #  kafka: [kafka-0.example.com:9092, kafka-1.example.com:9092, kafka-2.example.com:9092]

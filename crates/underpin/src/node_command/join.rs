@@ -5,15 +5,16 @@
 //! that makes the cluster safer.
 
 use super::inherited::toml;
+use super::members::peers;
 use super::token::Token;
 use crate::cli::Done;
 use crate::config::{Address, Loaded, Sources, Value, parse_override, quoted, template};
 use crate::format::{draw_incarnation, format_joining};
 use crate::init::{SECRET, write};
 use crate::report::{Exit, Failed, put};
-use crate::status::{ask, list};
+use crate::status::ask;
+use base::{Incarnation, NodeId};
 use client::{Client, Command, Options};
-use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::net::{TcpListener, UdpSocket};
@@ -91,12 +92,7 @@ pub fn run(args: &Args) -> Done {
         set.insert("listen.resp_advertised", quoted(&clients.to_string()));
     }
     let incarnation = draw_incarnation()?;
-    let command =
-        ["UNDERPIN.NODE".into(), "JOIN".into(), incarnation.to_string(), ports.peer.to_string()];
-    let answer = client.call(&Command::repeatable(command)).map_err(Failed::call)?;
-    let node = answer.integer().and_then(|node| u64::try_from(node).ok()).ok_or_else(|| {
-        Failed::new(Exit::No, format!("the cluster answered {answer:?} instead of a number"))
-    })?;
+    let node = request_number(&mut client, incarnation, &ports.peer.to_string())?.0;
     set.extend(settings(node, &token, peers, &ports, &overrides));
     let data = overrides.iter().rev().find_map(|it| match it {
         ("node.data", Value::Text(data)) => Some(data.as_str()),
@@ -112,6 +108,19 @@ pub fn run(args: &Args) -> Done {
     put(&format!("this machine is n{node} of cluster {}", token.cluster))?;
     put(&format!("  Redis clients  {clients}\n  other nodes    {}", ports.peer))?;
     put(&format!("\nNext:  underpin server --config {}", config.display()))
+}
+
+/// Asks the cluster to take a node, and returns its number. Asking again gives the same number.
+pub(super) fn request_number(
+    client: &mut Client,
+    incarnation: Incarnation,
+    peer_address: &str,
+) -> Result<NodeId, Failed> {
+    let command = ["UNDERPIN.NODE", "JOIN", &incarnation.to_string(), peer_address];
+    let answer = client.call(&Command::repeatable(command)).map_err(Failed::call)?;
+    answer.integer().and_then(|node| u64::try_from(node).ok()).map(NodeId).ok_or_else(|| {
+        Failed::new(Exit::No, format!("the cluster answered {answer:?} instead of a number"))
+    })
 }
 
 /// The address that the last of the overrides gives to a setting.
@@ -164,14 +173,6 @@ fn stdin() -> Result<String, Failed> {
     let read = std::io::stdin().read_to_string(&mut text);
     read.map_err(|error| Failed::new(Exit::No, format!("cannot read stdin: {error}")))?;
     Ok(text)
-}
-
-/// Every node's peer address.
-fn peers(status: &Json) -> BTreeMap<u64, String> {
-    let nodes = list(&status["nodes"]).iter();
-    nodes
-        .filter_map(|node| Some((node["node"].as_u64()?, node["address"].as_str()?.into())))
-        .collect()
 }
 
 /// The address of this machine from which packets go to a peer.
@@ -231,13 +232,13 @@ impl Ports {
 fn settings(
     node: u64,
     token: &Token,
-    mut peers: BTreeMap<u64, String>,
+    mut peers: BTreeMap<NodeId, String>,
     ports: &Ports,
     overrides: &[(&'static str, Value)],
 ) -> BTreeMap<&'static str, String> {
-    peers.insert(node, ports.peer.to_string());
+    peers.insert(NodeId(node), ports.peer.to_string());
     let peers: Vec<_> =
-        peers.iter().map(|(node, peer)| format!("{node} = {}", quoted(peer))).collect();
+        peers.iter().map(|(node, peer)| format!("{} = {}", node.0, quoted(peer))).collect();
     let mut set = BTreeMap::from([
         ("node.id", node.to_string()),
         ("node.data", quoted("data")),

@@ -6,8 +6,10 @@ use crate::connect::Connect;
 use crate::report::{Exit, Failed, put, say};
 use crate::status::{ask, list as items, word};
 use crate::table::Table;
+use base::NodeId;
 use client::{Client, Command, Error, ErrorReason, MetaRefusal};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 #[derive(Debug, clap::Args)]
@@ -80,6 +82,12 @@ pub fn state(node: &Value) -> &'static str {
         (false, false) => "down",
         (false, true) => "drained, down",
     }
+}
+
+/// Every node's peer address in a status.
+pub(super) fn peers(status: &Value) -> BTreeMap<NodeId, String> {
+    let peer = |it: &Value| Some((NodeId(it["node"].as_u64()?), it["address"].as_str()?.into()));
+    items(&status["nodes"]).iter().filter_map(peer).collect()
 }
 
 /// The kinds of shards in which a node votes.

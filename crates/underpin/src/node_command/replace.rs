@@ -47,11 +47,8 @@ pub fn rebuild(args: &Args) -> Done {
     check_owner(&config)?;
     check_cluster(args, &config)?;
     check_safe(args, &config)?;
-    let aside = aside(&config.data);
-    std::fs::rename(&config.data, &aside)
-        .map_err(|error| Failed::file("move", &config.data, &error))?;
+    let aside = move_aside(&config.data, "damaged")?;
     drop(lock);
-    put(&format!("moved {} to {}", config.data.display(), aside.display()))?;
     let incarnation = fresh(&config)?;
     tell(args, &config, incarnation)?;
     put(&format!("\nOnce the node has caught up, {} can be deleted.", aside.display()))
@@ -187,10 +184,13 @@ fn is_missing(data: &Path) -> Result<bool, Failed> {
     }
 }
 
-/// Where a damaged directory goes: beside itself, with the time.
-fn aside(data: &Path) -> PathBuf {
+/// Renames a data directory, adding the reason and the time. Returns its new path.
+pub(super) fn move_aside(data: &Path, reason: &str) -> Result<PathBuf, Failed> {
     let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let mut name = data.as_os_str().to_owned();
-    name.push(format!(".damaged-{seconds}"));
-    PathBuf::from(name)
+    name.push(format!(".{reason}-{seconds}"));
+    let aside = PathBuf::from(name);
+    std::fs::rename(data, &aside).map_err(|error| Failed::file("move", data, &error))?;
+    put(&format!("moved {} to {}", data.display(), aside.display()))?;
+    Ok(aside)
 }

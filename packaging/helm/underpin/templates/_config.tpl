@@ -1,6 +1,10 @@
-{{/* One node's configuration file. It takes a list of the root context and the pod's number. */}}
+{{/*
+One node's configuration file. It takes a list of the root context, the number of founders and the
+pod's number. Once the node is a member, /data/member overrides its id and its peers.
+*/}}
 {{- define "underpin.config" -}}
 {{- $root := first . }}
+{{- $founders := index . 1 }}
 {{- $pod := last . }}
 {{- $values := $root.Values }}
 {{- $domain := include "underpin.domain" $root }}
@@ -15,7 +19,7 @@
 {{- if not (has $name $values.services) }}
 {{- fail (printf "advertised has %s, but services does not" $name) }}
 {{- end }}
-{{- if ne (len $addresses) (int $values.nodes) }}
+{{- if lt (len $addresses) (int $values.nodes) }}
 {{- fail (printf "advertised.%s has %d addresses, expected one for each of %v nodes" $name (len $addresses) $values.nodes) }}
 {{- end }}
 {{- $_ := set $clients (printf "%s_advertised" $name) (index $addresses $pod) }}
@@ -41,7 +45,7 @@
 
 [cluster]
 secret_file = "/run/underpin/secret"
-peers = { {{ range until (int $values.nodes) }}{{ if . }}, {{ end }}{{ add1 . }} = "{{ $root.Release.Name }}-{{ . }}.{{ $domain }}:7400"{{ end }} }
+peers = { {{ range append (until $founders) $pod | uniq }}{{ if . }}, {{ end }}{{ add1 . }} = "{{ $root.Release.Name }}-{{ . }}.{{ $domain }}:7400"{{ end }} }
 {{- range $section, $settings := mergeOverwrite $config (deepCopy $values.settings) }}
 
 [{{ $section }}]

@@ -24,6 +24,22 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{ .Release.Name }}.{{ .Release.Namespace }}.svc
 {{- end }}
 
+{{/* The number of nodes with which the cluster was installed. The StatefulSet's selector keeps it. */}}
+{{- define "underpin.founders" -}}
+{{- $founders := .Values.founders | default .Values.nodes }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $founders = get .spec.selector.matchLabels "underpin/nodes" }}
+{{- if and $.Values.founders (ne (int $.Values.founders) (int $founders)) }}
+{{- fail (printf "founders is %v, but the cluster was installed with %s nodes; change nodes instead" $.Values.founders $founders) }}
+{{- end }}
+{{- else }}
+{{- if gt (int $founders) 9 }}
+{{- fail (printf "nodes is %v, but a cluster is installed with at most 9; set founders to 3, and the others join" $founders) }}
+{{- end }}
+{{- end }}
+{{- int $founders }}
+{{- end }}
+
 {{/* The ports for clients by the names of their settings, as JSON. */}}
 {{- define "underpin.ports" -}}
 {{- $usual := dict "resp" 6379 "http" 7480 "zookeeper" 2181 "kafka" 9092 "mysql" 3306 "s3" 9000 "grpc" 8081 "thrift" 9190 }}
@@ -53,7 +69,27 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 {{- end }}
 
-{{/* What the pods of the nodes and of the archiver have in common. */}}
+{{/* The environment in which the command line reaches the cluster from another pod. */}}
+{{- define "underpin.clientEnvironment" -}}
+- name: UNDERPIN_ENDPOINT
+  value: {{ include "underpin.endpoints" . | quote }}
+- name: UNDERPIN_PASSWORD
+  valueFrom:
+    secretKeyRef: { name: {{ include "underpin.secretName" . }}, key: password }
+{{- if .Values.tls.secretName }}
+- { name: UNDERPIN_CA_FILE, value: /run/underpin-tls/ca.crt }
+{{- end }}
+{{- end }}
+
+{{/* The volume with the file that it names. */}}
+{{- define "underpin.caVolume" -}}
+- name: ca
+  secret:
+    secretName: {{ .Values.tls.secretName }}
+    items: [{ key: ca.crt, path: ca.crt }]
+{{- end }}
+
+{{/* What all pods have in common. */}}
 {{- define "underpin.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

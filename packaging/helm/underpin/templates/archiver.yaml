@@ -38,14 +38,7 @@ spec:
             - --keep={{ $archiver.keep }}
             - --metrics=0.0.0.0:7490
           env:
-            - name: UNDERPIN_ENDPOINT
-              value: {{ include "underpin.endpoints" . | quote }}
-            - name: UNDERPIN_PASSWORD
-              valueFrom:
-                secretKeyRef: { name: {{ include "underpin.secretName" . }}, key: password }
-            {{- if .Values.tls.secretName }}
-            - { name: UNDERPIN_CA_FILE, value: /run/underpin-tls/ca.crt }
-            {{- end }}
+            {{- include "underpin.clientEnvironment" . | nindent 12 }}
             {{- if $inS3 }}
             - name: AWS_ENDPOINT_URL
               value: {{ required "archiver.s3Endpoint is not set; expected a URL such as https://s3.example.com" $archiver.s3Endpoint | quote }}
@@ -76,11 +69,8 @@ spec:
             secretName: {{ $secret }}
             defaultMode: 0440
             items: [{ key: archive.key, path: archive.key }]
-        {{- with .Values.tls.secretName }}
-        - name: ca
-          secret:
-            secretName: {{ . }}
-            items: [{ key: ca.crt, path: ca.crt }]
+        {{- if .Values.tls.secretName }}
+        {{- include "underpin.caVolume" . | nindent 8 }}
         {{- end }}
         {{- if not $inS3 }}
         - name: archive

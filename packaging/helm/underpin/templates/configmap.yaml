@@ -1,3 +1,4 @@
+{{- $founders := include "underpin.founders" . | int }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -6,19 +7,25 @@ metadata:
 data:
   {{- range until (int .Values.nodes) }}
   {{ $.Release.Name }}-{{ . }}.toml: |
-    {{- include "underpin.config" (list $ .) | nindent 4 }}
+    {{- include "underpin.config" (list $ $founders .) | nindent 4 }}
   {{- end }}
-  # Runs any command with the cluster's addresses and password.
-  cli: |
+  connect: |
     export UNDERPIN_ENDPOINT={{ include "underpin.endpoints" . }}
     {{- if .Values.tls.secretName }}
     export UNDERPIN_CA_FILE=/run/underpin-tls/ca.crt
     {{- end }}
     export UNDERPIN_PASSWORD="${UNDERPIN_PASSWORD:-$(cat /run/underpin/password)}"
+  # Runs any command with the cluster's addresses and password.
+  cli: |
+    . /etc/underpin/connect
+    if test -e /data/member; then . /data/member; fi
     exec underpin "$@"
+  founders: {{ $founders | quote }}
+  {{- if eq (toString .Values.zones) "machines" }}
+  zones: |
+    {{- range (lookup "v1" "Node" "" "").items }}
+    {{ .metadata.name }} {{ dig "labels" "topology.kubernetes.io/zone" "" .metadata }}
+    {{- end }}
+  {{- end }}
   run: |
-    # An empty volume is formatted only if the other nodes confirm that this node is new.
-    sh /etc/underpin/cli node bootstrap --config "/etc/underpin/$POD_NAME.toml" &
-    trap 'kill $!; wait; exit 1' TERM
-    wait $! || exit
-    exec underpin server --config "/etc/underpin/$POD_NAME.toml"
+    {{- .Files.Get "files/run.sh" | nindent 4 }}

@@ -1,11 +1,9 @@
 {{- $ports := include "underpin.ports" . | fromJson }}
 {{- $scheme := ternary "HTTPS" "HTTP" (not (empty .Values.tls.secretName)) }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- $founders := get .spec.selector.matchLabels "underpin/nodes" }}
-{{- if ne $founders (toString $.Values.nodes) }}
-{{- fail (printf "nodes is %v, but the cluster was installed with %s; restore a backup into a new release to change that" $.Values.nodes $founders) }}
-{{- end }}
-{{- end }}
+{{- $founders := include "underpin.founders" . }}
+{{- $zones := .Values.zones | default "pod" }}
+{{- /* The number of nodes is not part of it, so adding and removing nodes restarts no other pod. */}}
+{{- $restartsFor := list (include "underpin.config" (list . (int $founders) 0)) .Values.advertised (.Files.Get "files/run.sh") $zones }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,15 +18,15 @@ spec:
     matchLabels:
       {{- include "underpin.nodeLabels" . | nindent 6 }}
       # A selector is immutable, so Kubernetes refuses another number of founding nodes.
-      underpin/nodes: {{ .Values.nodes | quote }}
+      underpin/nodes: {{ $founders | quote }}
   template:
     metadata:
       labels:
         {{- include "underpin.nodeLabels" . | nindent 8 }}
-        underpin/nodes: {{ .Values.nodes | quote }}
+        underpin/nodes: {{ $founders | quote }}
       annotations:
         # A changed setting restarts the pods.
-        checksum/config: {{ include (print .Template.BasePath "/configmap.yaml") . | sha256sum | quote }}
+        checksum/config: {{ toJson $restartsFor | sha256sum | quote }}
         prometheus.io/scrape: "true"
         prometheus.io/port: {{ $ports.http | quote }}
         prometheus.io/scheme: {{ lower $scheme }}
@@ -62,6 +60,14 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            {{- if ne $zones "none" }}
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
+            - name: MACHINE
+              valueFrom:
+                fieldRef: { fieldPath: spec.nodeName }
+            {{- end }}
             - name: UNDERPIN_CLUSTER__ID
               valueFrom:
                 secretKeyRef: { name: {{ include "underpin.secretName" . }}, key: id }
