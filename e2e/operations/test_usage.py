@@ -4,6 +4,7 @@ import base64
 import json
 import re
 
+from disks import assert_explained
 from servers import Cluster, until
 
 
@@ -44,6 +45,7 @@ def fill(cluster):
         for key in range(4):
             cluster.redis(bucket).set(key, "x" * 5_000)
     return {
+        ("sql-binlog", None, "binlog"): 47_500,
         ("sql-database", None, "shop"): 45_000,
         ("sql-database", None, "bare"): 0,
         ("sql-table", "shop", "orders"): 40_000,
@@ -79,6 +81,9 @@ def test_every_kind_has_its_size_and_a_user_sees_only_its_own(tmp_path):
         shown = cluster.run("usage")
         assert re.search(r"^sql-table +39\.\d KiB +shop\.orders$", shown, re.M), shown
         assert "what one replica stores" in shown
+        assert re.search(r"^log +[\d.]+ MiB +\d+ % +the write-ahead logs", shown, re.M), shown
+        parts = assert_explained(cluster)
+        assert 2_000_000 < parts["files"] < 2_100_000 and parts["replicas"] > 4_000_000
         answer = json.loads(cluster.run("usage", "topic", "--json"))
         assert [it["name"] for it in answer["items"]] == ["clicks", "audit"]
         assert "expected one of cache, " in cluster.run("usage", "tables", code=2)
@@ -91,6 +96,8 @@ def test_every_kind_has_its_size_and_a_user_sees_only_its_own(tmp_path):
         assert {key[2] for key in own} == {"shop", "orders", "clicks", "media", "stock"}
         assert own["sql-database", None, "shop"] == sizes["sql-table", "shop", "orders"]
         assert measure(cluster, user=b"bob") == {}
+        bob = {"Authorization": "Basic " + base64.b64encode(b"bob:pw").decode()}
+        assert cluster.http("GET", "/v1/usage/disks", headers=bob)[0] == 403
         wrong = {"Authorization": "Basic " + base64.b64encode(b"ann:no").decode()}
         assert cluster.http("GET", "/v1/usage", headers=wrong)[0] == 401
 

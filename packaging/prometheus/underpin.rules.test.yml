@@ -79,3 +79,26 @@ tests:
             exp_annotations:
               summary: "A certificate in a on n1 expires within two weeks"
               description: "Replace the file. The node loads it without a restart."
+  - name: the binlog is shortened while a replica is away
+    interval: 1m
+    input_series:
+      - { series: 'underpin_sql_binlog_reader_risk_percent{kind="replica", name="7", node="1"}', values: 10 40 60 80 }
+      - { series: 'underpin_sql_binlog_dropped_bytes_total{reason="limit", node="1"}', values: 0 5 9 9 }
+      - { series: 'underpin_sql_binlog_dropped_bytes_total{reason="disk", node="1"}', values: 0 0 0 9 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: UnderpinBinlogReaderAtRisk, exp_alerts: [] }
+      - { eval_time: 2m, alertname: UnderpinBinlogShortened, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: UnderpinBinlogReaderAtRisk
+        exp_alerts:
+          - exp_labels: { severity: warning, kind: replica, name: "7" }
+            exp_annotations:
+              summary: "The replica 7 is behind by 80 % of what the binlog keeps"
+              description: "At 100 %, the binlog has dropped what it needs. See SHOW BINLOG READERS."
+      - eval_time: 3m
+        alertname: UnderpinBinlogShortened
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "The binlog drops its oldest part, because a disk is about to be full"
+              description: "`underpin usage` shows what takes the space."

@@ -227,6 +227,19 @@ groups:
         annotations:
           summary: "{{ $value }} changefeeds cannot publish"
           description: "SHOW CHANGEFEEDS has the errors."
+      - alert: UnderpinBinlogReaderAtRisk
+        expr: max by (kind, name) (underpin_sql_binlog_reader_risk_percent) >= 50
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} is behind by {{ $value }} % of what the binlog keeps"
+          description: "At 100 %, the binlog has dropped what it needs. See SHOW BINLOG READERS."
+      - alert: UnderpinBinlogShortened
+        expr: sum(increase(underpin_sql_binlog_dropped_bytes_total{reason="disk"}[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The binlog drops its oldest part, because a disk is about to be full"
+          description: "`underpin usage` shows what takes the space."
       - alert: UnderpinSqlMessagesStuck
         expr: max(underpin_sql_message_queues_stuck) > 0
         for: 1m

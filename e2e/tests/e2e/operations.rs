@@ -48,3 +48,9 @@ fn deep_the_page_works_below_a_path_of_a_proxy() {
 fn usage_shows_the_size_of_everything_that_a_user_may_see() {
     run("test_usage.py");
 }
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_usage_adds_up_and_the_binlog_does_not_fill_the_disk() {
+    run("test_space.py");
+}

@@ -2,13 +2,13 @@
 
 use crate::audit::{AuditEntry, AuditKind, Claim, LoginAttempt, LoginKind};
 use crate::caller::{Caller, Connection, Credentials, Denied};
-use crate::hooks::{Hooks, Objection, Probe, Probed};
+use crate::hooks::{Hooks, Objection, Probe, Probed, Problem};
 use crate::metrics::Registry;
 use crate::role::Role;
 use crate::secrets::Secrets;
 use crate::service::{Action, Service};
 use crate::standby::Gate;
-use crate::usage::{Item, Meter, Question};
+use crate::usage::{DiskSpace, Item, Meter, OwnFiles, Question};
 use crate::users::Users;
 use axum::http::{Extensions, HeaderMap};
 use base::Bytes;
@@ -225,6 +225,16 @@ impl Context {
         self.host.hooks().objections_to_readiness().await
     }
 
+    /// Lets this service add problems to the cluster's status. It answers from memory.
+    pub fn report_problems(&self, hook: impl Fn() -> Vec<Problem> + Send + Sync + 'static) {
+        self.host.hooks().add_problems(Arc::new(hook));
+    }
+
+    /// The problems that all services report on this node.
+    pub fn problems(&self) -> Vec<Problem> {
+        self.host.hooks().problems()
+    }
+
     /// Registers this service's probe, from which its health and availability are measured. It runs
     /// about once a second, must change nothing, and fails if it takes more than a second.
     pub fn probe<F>(&self, probe: impl Fn() -> F + Send + Sync + 'static)
@@ -271,6 +281,19 @@ impl Context {
         self.host.hooks().meters()
     }
 
+    /// Registers what measures the files that this service keeps on this node, for `underpin usage`.
+    pub fn meter_own_files<F>(&self, measure: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = OwnFiles> + Send + 'static,
+    {
+        self.host.hooks().add_own_files(Arc::new(move || Box::pin(measure())));
+    }
+
+    /// What those find, for all services.
+    pub async fn own_files(&self) -> Vec<OwnFiles> {
+        self.host.hooks().own_files().await
+    }
+
     /// Has a role handed over at a planned stop, and shown in the cluster's status.
     pub fn add_role(&self, role: &Role) {
         self.host.hooks().add_role(self.service, role);
@@ -298,6 +321,12 @@ impl Context {
     /// Where [`directory`](Context::directory) is or will be.
     pub fn directory_path(&self) -> PathBuf {
         self.host.directory().join(self.service)
+    }
+
+    /// The space of the file system that has the node's data directory.
+    pub fn disk_space(&self) -> Option<DiskSpace> {
+        let disk = self.host.directory().ancestors().find_map(|it| rustix::fs::statvfs(it).ok())?;
+        Some(DiskSpace { free: disk.f_bavail * disk.f_frsize, size: disk.f_blocks * disk.f_frsize })
     }
 
     /// Whether the node belongs to `underpin dev`.

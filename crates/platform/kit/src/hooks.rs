@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::standby::Gate;
-use crate::usage::Meter;
+use crate::usage::{Meter, OwnFiles};
 use futures_util::future::join_all;
 use handle::Later;
 use handle::db::Database;
@@ -17,6 +17,7 @@ const STOP_STEP_MAX: Duration = Duration::from_secs(1);
 
 type Hook<T> = Arc<dyn Fn() -> Later<T> + Send + Sync>;
 type StopCheck = Arc<dyn Fn(u64) -> Later<Option<String>> + Send + Sync>;
+type Problems = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
 type Reopening = Arc<dyn Fn(u64) -> Later<Result<(), String>> + Send + Sync>;
 
 /// Finds out whether a service works on this node now.
@@ -42,6 +43,15 @@ pub struct Objection {
     pub reason: String,
 }
 
+/// Something that needs an operator's care, although the service's requests succeed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// What is wrong.
+    pub what: String,
+    /// What the operator can do.
+    pub help: String,
+}
+
 /// One node's registry. Services use it through their [`Context`](crate::Context).
 #[derive(Default)]
 pub struct Hooks {
@@ -57,7 +67,9 @@ struct Lists {
     readiness: Vec<(&'static str, Hook<Option<String>>)>,
     probes: Vec<(&'static str, Probe)>,
     roles: Vec<(&'static str, Role)>,
+    problems: Vec<Problems>,
     meters: Vec<Meter>,
+    own_files: Vec<Hook<OwnFiles>>,
     reopenings: Vec<(&'static str, Reopening)>,
 }
 
@@ -143,12 +155,30 @@ impl Hooks {
         self.lists().roles.push((service, role.clone()));
     }
 
+    pub(crate) fn add_problems(&self, hook: Problems) {
+        self.lists().problems.push(hook);
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let hooks = self.lists().problems.clone();
+        hooks.iter().flat_map(|hook| hook()).collect()
+    }
+
     pub(crate) fn add_meter(&self, meter: Meter) {
         self.lists().meters.push(meter);
     }
 
     pub(crate) fn meters(&self) -> Vec<Meter> {
         self.lists().meters.clone()
+    }
+
+    pub(crate) fn add_own_files(&self, hook: Hook<OwnFiles>) {
+        self.lists().own_files.push(hook);
+    }
+
+    pub(crate) fn own_files(&self) -> Later<Vec<OwnFiles>> {
+        let hooks = self.lists().own_files.clone();
+        Box::pin(join_all(Vec::from_iter(hooks.iter().map(|hook| hook()))))
     }
 
     pub(crate) fn objections_to_stopping(&self, node: u64) -> Later<Vec<Objection>> {

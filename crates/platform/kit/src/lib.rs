@@ -65,7 +65,7 @@ pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use audit::{AuditEntry, AuditKind, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
 pub use context::{Context, Host, Settings};
-pub use hooks::{Hooks, Objection, Probe, Probed};
+pub use hooks::{Hooks, Objection, Probe, Probed, Problem};
 pub use mysql_hash::MysqlHash;
 pub use resources;
 pub use role::Role;

@@ -34,6 +34,26 @@ pub struct Item {
     pub bytes: Option<u64>,
 }
 
+/// The bytes of a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// Those that the node may still use.
+    pub free: u64,
+    /// All of them.
+    pub size: u64,
+}
+
+/// The bytes of the files that a service keeps on one node, outside the shards.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OwnFiles {
+    /// Those that it still needs.
+    pub live: u64,
+    /// Those that it has yet to free.
+    pub garbage: u64,
+    /// How many of both lie outside the data directory.
+    pub elsewhere: u64,
+}
+
 /// Measures one service's things.
 #[derive(Clone)]
 pub struct Meter {

@@ -1,7 +1,7 @@
 // Sizes: of everything in one list, and as cells for the lists of other views.
 
 import { ask, knownBuckets } from "./api.js";
-import { h, line } from "./dom.js";
+import { h, line, table } from "./dom.js";
 import { size } from "./format.js";
 import { mayUse } from "./permissions.js";
 import { lookAgain, view } from "./view.js";
@@ -13,6 +13,7 @@ const keysOf = ({ name }, buckets) => address("keys", { db: buckets.find((it) =>
 const KINDS = {
   "sql-database": ["SQL databases", ({ name }) => address("sql", { database: name })],
   "sql-table": ["SQL tables", ({ name, database }) => address("sql", { database, table: name })],
+  "sql-binlog": ["Binlog", () => address("sql")],
   "topic": ["Topics", ({ name }) => address("topics", { topic: name })],
   "s3-bucket": ["S3 buckets", ({ name }) => address("files", { bucket: name })],
   "redis-database": ["Redis databases", keysOf],
@@ -39,7 +40,10 @@ export function sizeCells(parameters) {
 
 export default function usage(query) {
   const body = view(async () => {
-    const [{ items, meaning, failures }, buckets] = await Promise.all([measure(), mayUse("buckets") ? knownBuckets() : []]);
+    // The disks need the same right as the first view: that of the status.
+    const [{ items, meaning, failures }, buckets, disks] = await Promise.all([
+      measure(), mayUse("buckets") ? knownBuckets() : [], mayUse("") ? ask("/v1/usage/disks").catch((error) => ({ error })) : null,
+    ]);
     const ofKind = Object.groupBy(items, (it) => it.kind);
     const kinds = Object.keys(KINDS).filter((kind) => kind in ofKind);
     const kind = kinds.includes(query.get("kind")) ? query.get("kind") : kinds[0];
@@ -48,9 +52,20 @@ export default function usage(query) {
       note(meaning),
       failures.map((it) => h("p", { class: "poor" }, `${it.kinds.map((kind) => KINDS[kind]?.[0] ?? kind).join(", ")}: ${it.reason}`)),
       kind ? [tabs("Kind", titles, kind, (kind) => here({ kind, page: null, filter: null })), list(kind, ofKind[kind], buckets)] : note("There is nothing to show."),
+      disks && [h("h2", {}, "On the disks"), disks.error ? h("p", { class: "poor" }, disks.error.message) : diskParts(disks)],
     ];
   });
   return h("div", {}, heading("Sizes", lookAgain(body.again)), body);
+}
+
+/** What all nodes store, in parts that add up to the total. */
+function diskParts({ total_bytes, parts, nodes }) {
+  const silent = nodes.filter((it) => it.bytes === null).map((it) => `n${it.node}`);
+  const row = (it) => [it.part, { figure: size(it.bytes) }, h("meter", { max: total_bytes || 1, value: it.bytes, "aria-label": `Share of ${it.part}` }), it.meaning];
+  return [
+    note(`The nodes store ${size(total_bytes)}${silent.length ? `, without ${silent.join(", ")}, which did not answer` : ""}.`),
+    table(["part", "size", "share", "what it is"], parts.filter((it) => it.bytes > 0).map(row)),
+  ];
 }
 
 function list(kind, items, buckets) {

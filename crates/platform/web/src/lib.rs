@@ -191,6 +191,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let gate = services.context.as_ref().map(|it| it.gate().clone()).unwrap_or_default();
     let data = tree::routes().merge(ids::routes()).merge(k2v::routes()).merge(watch::routes());
     let data = data.route("/v1/usage", get(usage::show));
+    let data = data.route("/v1/usage/disks", get(usage::disks::show));
+    services.context.iter().for_each(|context| usage::disks::answer_other_nodes(&node, context));
     let of_services = unless_closed(services.routes, gate.clone()).merge(services.maintenance);
     let site = Arc::new(Site {
         upkeep: upkeep::Upkeep::start((node.node(), db), options.certificates, &services.metrics),

@@ -43,6 +43,8 @@ pub(crate) async fn status(
     let (mut nodes, mut found) = (Vec::new(), site.upkeep.problems());
     let checks = futures_util::future::join_all(site.checks.iter().map(|it| it.problems()));
     found.extend(checks.await.into_iter().flatten());
+    let of_services = site.context.iter().flat_map(kit::Context::problems);
+    found.extend(of_services.map(|it| problems::problem(false, it.what, it.help)));
     found.extend(site.paused.problems(site.context.as_ref().map(kit::Context::database)).await);
     for cluster in &site.nodes {
         let (status, links) = (cluster.status(ANSWER_MAX).await, cluster.links());

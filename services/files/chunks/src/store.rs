@@ -262,6 +262,14 @@ impl Store {
         }
     }
 
+    /// This node's disks. There are none until the store is used, and asking does not change that.
+    pub async fn own_disks(&self) -> Vec<DiskStatus> {
+        if self.0.disks.get().is_none() {
+            return Vec::new();
+        }
+        self.on_disks(|disks| Ok(disks.statuses())).await.unwrap_or_default()
+    }
+
     /// Call this at a planned stop. No earlier copy of the rows can use the added disks after it.
     pub async fn seal_disks(&self) {
         if let Some(disks) = self.0.disks.get() {

@@ -12,7 +12,7 @@ use crate::s3::access::LIST;
 use futures_util::future::join_all;
 use handle::locked;
 use kit::Context;
-use kit::usage::{Item, Question};
+use kit::usage::{Item, OwnFiles, Question};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -54,6 +54,20 @@ pub fn register(context: &Context, namespace: &Namespace) {
     context.meter(&[BUCKET], move |question| {
         let sizes = Arc::clone(&sizes);
         async move { sizes.measure(&question).await.map_err(|Error(it)| it.to_string()) }
+    });
+    let chunks = namespace.chunks.clone();
+    context.meter_own_files(move || {
+        let chunks = chunks.clone();
+        async move {
+            let mut files = OwnFiles::default();
+            // The first disk is the data directory.
+            for (number, disk) in chunks.own_disks().await.iter().enumerate() {
+                files.live += disk.live_bytes;
+                files.garbage += disk.volume_bytes.saturating_sub(disk.live_bytes);
+                files.elsewhere += if number == 0 { 0 } else { disk.volume_bytes };
+            }
+            files
+        }
     });
 }
 

@@ -9,7 +9,7 @@
 //! | `accounts` | runs GRANT and REVOKE, and has what the statements about accounts share |
 //! | `users`, `roles` | run CREATE USER, SET ROLE and their relatives |
 //! | `show_accounts` | runs SHOW GRANTS and SHOW CREATE USER |
-//! | `replication` | runs START REPLICA, PROMOTE REPLICA, CREATE CHANGEFEED and the steps of a move |
+//! | `replication` | runs START REPLICA, PROMOTE REPLICA, CREATE CHANGEFEED and the steps of a move, and limits the binlog |
 //! | `creators` | keeps the privileges that a routine's creator gets |
 //! | `maintenance` | runs CHECK TABLE and ANALYZE TABLE |
 //! | `analyzer` | samples tables for the planner in the background |
@@ -48,11 +48,13 @@ use sql_query::schema::Table;
 use sql_types::{Context, Error, Result, Value};
 use std::sync::Arc;
 
-/// Starts the scheduler of events, and registers SQL for `underpin usage` and for restores and promotions.
+/// Starts the scheduler of events and the keeper of the binlog, and registers SQL for `underpin usage`
+/// and for restores and promotions.
 pub fn start(engine: &Arc<Engine>) {
     scheduler::start(engine);
     usage::register(engine);
     reopening::register(engine);
+    replication::binlog::start(engine);
 }
 
 /// The engine's [`Administration`].

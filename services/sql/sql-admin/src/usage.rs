@@ -1,4 +1,5 @@
-//! The sizes of databases and tables. A user's database has the size of the tables that it sees.
+//! The sizes of databases, tables and the binlog. A user's database has the size of the tables that
+//! it sees.
 
 use kit::usage::{Item, Question};
 use sql_engine::access::Access;
@@ -10,10 +11,13 @@ use std::sync::Arc;
 
 const DATABASE: &str = "sql-database";
 const TABLE: &str = "sql-table";
+const BINLOG: &str = "sql-binlog";
 
 pub fn register(engine: &Arc<Engine>) {
     let own = Arc::clone(engine);
-    engine.context.meter(&[DATABASE, TABLE], move |question| measure(Arc::clone(&own), question));
+    engine
+        .context
+        .meter(&[DATABASE, TABLE, BINLOG], move |question| measure(Arc::clone(&own), question));
 }
 
 async fn measure(engine: Arc<Engine>, question: Question) -> Result<Vec<Item>, String> {
@@ -47,6 +51,10 @@ async fn measure(engine: Arc<Engine>, question: Question) -> Result<Vec<Item>, S
             sum += bytes;
         }
         items.push(Item::new(DATABASE, name, sum));
+    }
+    if question.database.is_none() && access.may_see_replication() {
+        let bytes = engine.store.feed_size().await.map_err(|error| error.to_string())?;
+        items.push(Item::new(BINLOG, "binlog", bytes));
     }
     Ok(items)
 }

@@ -497,6 +497,11 @@ impl Access {
         self.allows(action, SERVER)
     }
 
+    /// Whether the user may see the state of the binlog and of replication.
+    pub fn may_see_replication(&self) -> bool {
+        [&ADMIN, &REPLICATE, &MONITOR].into_iter().any(|it| self.may_on_server(it))
+    }
+
     /// Whether the user has any privilege on a table.
     pub fn sees(&self, table: &TableName) -> bool {
         table.database == INFORMATION_SCHEMA || ON_TABLES.iter().any(|it| self.may(it, table))

@@ -15,6 +15,9 @@ pub const IMPORTING: &str = "Waiting for an import to end";
 /// The setting for how long the binlog is kept.
 pub const BINLOG_RETENTION: &str = "binlog_retention_hours";
 
+/// The setting for how large the binlog may get.
+pub const BINLOG_BYTES_MAX: &str = "binlog_bytes_max";
+
 /// The setting for whether accounts are limited to their hosts.
 pub const ACCOUNT_HOSTS: &str = "account_hosts";
 

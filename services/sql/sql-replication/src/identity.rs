@@ -48,10 +48,10 @@ impl Identity {
 
     /// Reads the identity, or creates it.
     pub async fn load(store: &Store) -> Result<Identity> {
-        let txn = store.begin(Isolation::ReadCommitted);
-        if let Some(stored) = txn.get(&KEY, View::Snapshot).await.map_err(store_error)? {
-            return crate::decode(&stored);
+        if let Some(identity) = Identity::find(store).await? {
+            return Ok(identity);
         }
+        let txn = store.begin(Isolation::ReadCommitted);
         let wait = Wait::For(Duration::from_secs(60));
         txn.lock(&[KEY], Mode::Exclusive, wait).await.map_err(store_error)?;
         if let Some(stored) = txn.get(&KEY, View::Newest).await.map_err(store_error)? {
@@ -63,6 +63,12 @@ impl Identity {
         // A restore replaces this row of the backup.
         txn.write_through();
         txn.commit().await.map(|_| identity).map_err(store_error)
+    }
+
+    /// Reads the identity, if there is one.
+    pub async fn find(store: &Store) -> Result<Option<Identity>> {
+        let stored = store.begin(Isolation::ReadCommitted).get(&KEY, View::Snapshot).await;
+        stored.map_err(store_error)?.map(|stored| crate::decode(&stored)).transpose()
     }
 
     fn draw(random: impl Fn() -> u64) -> Identity {
@@ -103,6 +109,11 @@ impl Identity {
             Some(span.after + known.first_missing(span.uuid)).filter(|it| *it <= span.last)
         };
         self.spans().find_map(missing).expect("the last span has no end")
+    }
+
+    /// For each restore, the sequence number of the last transaction in its backup.
+    pub(crate) fn ends_of_backups(&self) -> Vec<u64> {
+        self.ancestors.iter().map(|it| it.last).collect()
     }
 
     /// Its own UUID and those of its ancestors.

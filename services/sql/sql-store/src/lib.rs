@@ -58,8 +58,9 @@ pub use client::{
     Branch, EncodedEvents, EventEncoder, Events, NamedLock, Part, Pieces, STEP_TIME_MAX, Savepoint,
     Scan, Session, Shard, Step, Store, Transaction, Writers,
 };
-pub use layout::feed::FeedEntry;
+pub use layout::FEED_READERS;
 pub use layout::feed::gaps::Gap;
+pub use layout::feed::{FeedEntry, FeedPlace};
 pub use layout::queue::{Position, Queue};
 pub use lock::listing::{Lock, LockHolder, LockList, LockObject, LockWait};
 pub use manager::QueueWatch;

@@ -14,7 +14,9 @@ pub use sql_engine::settings::{SERVES_BACKUP, cache_sizes};
 
 use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};
 use sql_engine::engine::Engine;
-use sql_engine::settings::{ACCOUNT_HOSTS, BINLOG_RETENTION, FENCE_COMMAND, MYSQL};
+use sql_engine::settings::{
+    ACCOUNT_HOSTS, BINLOG_BYTES_MAX, BINLOG_RETENTION, FENCE_COMMAND, MYSQL,
+};
 use sql_engine::{access, http, restore, wire};
 use sql_store::Store;
 use std::sync::Arc;
@@ -58,6 +60,16 @@ pub const SERVICE: Service = Service {
             dev: None,
             about: &[
                 "How long the binlog keeps a transaction for replicas and change-capture tools.",
+            ],
+        },
+        Setting {
+            key: BINLOG_BYTES_MAX,
+            kind: SettingKind::Bytes(0, 1 << 50),
+            default: "0",
+            dev: None,
+            about: &[
+                "The size above which the binlog drops its oldest transactions. With 0, it does that only",
+                "when a disk is about to be full.",
             ],
         },
         Setting {

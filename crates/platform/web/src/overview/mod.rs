@@ -138,6 +138,11 @@ pub(crate) async fn cache_sizes(site: &Site, status: &api::Status) -> BTreeMap<S
     status.caches.iter().map(|it| (it.name.clone(), cache_bytes(&reports, &it.name))).collect()
 }
 
+/// What a node's data directory occupied when that node last measured it.
+pub(crate) async fn disk_used(site: &Site, node: u64) -> Option<u64> {
+    collect(site, vec![node], 0, STEP_MS).await.get(&node)?["disk"]["used_bytes"].as_u64()
+}
+
 /// Each node knows the size of a cache's shards that it leads.
 fn cache_bytes(reports: &BTreeMap<u64, Value>, name: &str) -> u64 {
     reports.values().filter_map(|it| it["cache_bytes"][name].as_u64()).sum()

@@ -3,17 +3,17 @@
 //! A database or bucket with a limit is listed only as a cache, with the size that its leaders
 //! compare with that limit. An empty database is left out.
 
+use super::listing;
 use crate::Site;
 use crate::health::ANSWER_MAX;
 use crate::overview::cache_sizes;
 use api::leaderless::Ask;
-use api::{Call, Consistency, Reply};
 use base::KeyRange;
 use futures_util::future::join_all;
 use kit::Caller;
 use kit::handle::db::{Bucket, Database};
 use kit::usage::{Item, Question};
-use state::kv::{Answer, BUCKETS, Outcome};
+use state::kv::BUCKETS;
 use std::sync::Arc;
 
 const DATABASE: &str = "redis-database";
@@ -28,13 +28,14 @@ pub(super) async fn measure(
     db: Database,
     question: Question,
 ) -> Result<Vec<Item>, String> {
-    let silent = || "the node does not answer; try again".to_owned();
-    let status = site.nodes[0].summary(ANSWER_MAX).await.ok_or_else(silent)?;
+    let status = site.nodes[0].summary(ANSWER_MAX).await.ok_or(listing::SILENT)?;
     let caches = cache_sizes(&site, &status).await;
-    let buckets = bucket_names(&site).await.ok_or_else(silent)?;
+    let buckets = listing::ask(&site, Ask::List).await?;
     let databases = (0..BUCKETS).map(|number| (DATABASE, number.to_string()));
     let (mut items, mut others) = (Vec::new(), Vec::new());
-    for (kind, name) in databases.chain(buckets.into_iter().map(|name| (BUCKET, name))) {
+    for (kind, name) in
+        databases.chain(buckets.iter().map(|it| (BUCKET, listing::text(it, "name"))))
+    {
         match caches.get(&name) {
             _ if !question.shows(|caller| may_count(&site, caller, &name)) => {}
             Some(bytes) => items.push(Item::new(CACHE, &name, *bytes)),
@@ -60,21 +61,4 @@ fn may_count(site: &Site, caller: &Caller, bucket: &str) -> bool {
         permissions.judge(&permissions.user(&caller.user)?, &["DBSIZE".into()], bucket)?.ok()
     };
     verdict().is_some()
-}
-
-async fn bucket_names(site: &Site) -> Option<Vec<String>> {
-    let list = Call::Leaderless(Box::new(Ask::List));
-    let listed = site.nodes[0].call(list, Consistency::Strong, ANSWER_MAX).await;
-    let Ok(Reply::Kv(Outcome::Answers(answers))) = listed else { return None };
-    let Some(Answer::List(all)) = answers.first() else { return None };
-    let name = |bucket: &Answer| {
-        let Answer::Map(fields) = bucket else { return None };
-        fields.as_chunks::<2>().0.iter().find_map(|field| match field {
-            [Answer::Bytes(field), Answer::Bytes(name)] if field == "name" => {
-                Some(String::from_utf8_lossy(name).into_owned())
-            }
-            _ => None,
-        })
-    };
-    Some(all.iter().filter_map(name).collect())
 }

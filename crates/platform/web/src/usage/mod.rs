@@ -6,9 +6,12 @@
 //! ```
 //!
 //! Services [measure their own things](kit::usage), and [`keys`] measures the databases and key
-//! buckets. If one fails, the others are still shown. The [`metrics`] have the largest items.
+//! buckets. If one fails, the others are still shown. The [`metrics`] have the largest items, and
+//! [`disks`] says how all this adds up to what the nodes store.
 
+pub(crate) mod disks;
 mod keys;
+mod listing;
 mod metrics;
 
 pub(crate) use metrics::{Gauges, refresh};
@@ -40,9 +43,7 @@ pub(crate) async fn show(
     head: Parts,
 ) -> Result<Response, Response> {
     let refuse = |status: StatusCode, text: String| (status, text + "\n").into_response();
-    let Some(context) = &site.context else {
-        return Err(refuse(StatusCode::NOT_FOUND, "this node has no services".into()));
-    };
+    let context = site.context.as_ref().ok_or_else(no_services)?;
     let caller = context.login_request(&head.headers, &head.extensions).await;
     let caller = caller.map_err(IntoResponse::into_response)?;
     let connection = head.extensions.get::<Connection>().expect("`serve` adds it").clone();
@@ -57,14 +58,25 @@ pub(crate) async fn show(
         let text = format!("there is no parameter {odd:?}; expected kind or database");
         return Err(refuse(StatusCode::BAD_REQUEST, text));
     } else if context.is_cut_off() {
-        let text = "this node reaches no majority; ask another one";
-        return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, text.into()));
+        return Err(no_majority());
     }
     let Report { items, failures } = measure(&site, context, &question, &wanted).await;
-    let failures = failures.iter().map(|(kinds, why)| json!({"kinds": kinds, "reason": why}));
-    let mut answer = json!({"meaning": MEANING, "failures": Vec::from_iter(failures)});
+    let mut answer = json!({"meaning": MEANING, "failures": describe_failures(&failures)});
     answer["items"] = items.into_iter().map(describe).collect();
     Ok(json_response(&answer))
+}
+
+fn no_services() -> Response {
+    (StatusCode::NOT_FOUND, "this node has no services\n").into_response()
+}
+
+fn no_majority() -> Response {
+    let text = "this node reaches no majority; ask another one\n";
+    (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+}
+
+fn describe_failures(failures: &[(&[&str], String)]) -> Value {
+    failures.iter().map(|(kinds, why)| json!({"kinds": kinds, "reason": why})).collect()
 }
 
 /// All kinds, in the order of the alphabet.

@@ -1,5 +1,6 @@
 //! Runs the statements of replication.
 
+pub mod binlog;
 pub mod changefeeds;
 pub mod programs;
 pub(crate) mod promotion;
@@ -38,11 +39,10 @@ pub(crate) async fn run(
     | Command::ShowFormerSource
     | Command::ShowReplicas { .. }
     | Command::ShowFiles
+    | Command::ShowReaders
     | Command::ShowChangefeeds = command
     {
-        if !session.access().may_on_server(&access::ADMIN)
-            && !session.access().may_on_server(&access::REPLICATE)
-        {
+        if !session.access().may_see_replication() {
             session.access().require_on_server(&access::MONITOR)?;
         }
     } else if let Command::ShowEvents { .. } = command {
@@ -112,8 +112,12 @@ async fn execute(
             let names = names.iter().map(|name| session.resolve(name)).collect::<Result<_>>()?;
             replica.copies.copy_again(&replica.control, names).await?;
         }
-        Command::Purge(name) => source::purge(store, name).await?,
-        Command::PurgeAll => store.trim_feed(u64::MAX).await.map_err(store_error)?,
+        Command::Purge(name) => {
+            binlog::purge(&engine, cx, source::start_of_file(store, name).await?).await?;
+        }
+        Command::PurgeBefore(time) => binlog::purge_before(session, cx, time).await?,
+        Command::ShowReaders => return binlog::readers(&engine).await.map(Some),
+        Command::DropReader(server_id) => binlog::drop_reader(&engine, *server_id).await?,
         Command::Changefeed(change) => changefeeds::change(session, change).await?,
         Command::ShowChangefeeds => return changefeeds::listing(session).await.map(Some),
         Command::Promote { fences } => {

@@ -216,7 +216,8 @@ pub(crate) async fn dump(session: &mut Session, command: u8, payload: Bytes) -> 
         || is_mariadb(session);
     let identity = session.engine().identity().await?;
     let executed = session.engine().executed().await?.gtids;
-    let settings = DumpSettings { heartbeat, checksum, runs_assertions, executed };
+    let host = session.access().caller().map(|it| it.address.ip().to_string()).unwrap_or_default();
+    let settings = DumpSettings { host, heartbeat, checksum, runs_assertions, executed };
     session.process().begin(Some(crate::process::BINLOG_DUMP.as_bytes()), None);
     Dump::begin(&session.engine().store, identity, (command, payload), settings).await
 }

@@ -26,7 +26,11 @@ pub enum Command {
     /// `COPY TABLE … FROM REPLICATION SOURCE`.
     CopyTables(Vec<Name>),
     Purge(String),
-    PurgeAll,
+    /// With the text of the expression.
+    PurgeBefore(Vec<u8>),
+    ShowReaders,
+    /// With the server id of a replica.
+    DropReader(u64),
     ShowReplica {
         old_names: bool,
     },
@@ -131,7 +135,11 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
     } else if sees(&["PURGE BINARY LOGS TO", "PURGE MASTER LOGS TO"]) {
         Command::Purge(cursor.string()?)
     } else if sees(&["PURGE BINARY LOGS BEFORE", "PURGE MASTER LOGS BEFORE"]) {
-        purge_all(cursor)?
+        Command::PurgeBefore(cursor.expression()?)
+    } else if sees(&["SHOW BINLOG READERS"]) {
+        Command::ShowReaders
+    } else if sees(&["DROP BINLOG READER"]) {
+        Command::DropReader(cursor.number()?)
     } else if sees(&["SHOW REPLICA STATUS"]) {
         Command::ShowReplica { old_names: false }
     } else if sees(&["SHOW REPLICAS"]) {
@@ -156,14 +164,6 @@ fn command(cursor: &mut Cursor) -> Result<Option<Command>> {
         return Ok(None);
     };
     Ok(Some(command))
-}
-
-fn purge_all(cursor: &mut Cursor) -> Result<Command> {
-    let parentheses = [Token::LParen, Token::RParen];
-    match cursor.take("NOW") && parentheses.iter().all(|it| cursor.take_token(it)) {
-        true if cursor.is_done() => Ok(Command::PurgeAll),
-        _ => Err(Error::unsupported("PURGE BINARY LOGS BEFORE another time than NOW()")),
-    }
 }
 
 fn show_events(cursor: &mut Cursor) -> Result<Command> {

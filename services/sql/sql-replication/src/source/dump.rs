@@ -5,7 +5,7 @@
 //! place. That is what lets a former source follow this cluster after a switchover.
 
 use super::files::end_of;
-use super::{Origin, Position};
+use super::{Origin, Position, replicas};
 use crate::binlog::event::{self, ARTIFICIAL, CHECKSUM_BYTES, Event, FILE_HEADER_BYTES};
 use crate::binlog::query::Query;
 use crate::binlog::{Decoded, ReadExt, collations, text};
@@ -16,6 +16,7 @@ use sql_query::store_error;
 use sql_store::{FeedEntry, Isolation, Store};
 use sql_types::{Error, Result};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The command that asks for the binlog from a file and a position on.
 pub const COM_BINLOG_DUMP: u8 = 0x12;
@@ -26,6 +27,8 @@ const WAIT_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(3600);
 
 /// What the client has said about itself before it asked, and what the cluster has.
 pub struct DumpSettings {
+    /// Where it has connected from.
+    pub host: String,
     /// `@source_heartbeat_period`, unless it is 0.
     pub heartbeat: Option<Duration>,
     /// `@source_binlog_checksum`.
@@ -55,6 +58,8 @@ pub struct Dump {
     /// A large transaction, whose next part is read when the client has taken the last.
     unfinished: Option<Sending>,
     ready: Vec<Bytes>,
+    /// Takes the first transaction that the client has not got, if it follows the binlog.
+    tracker: Option<watch::Sender<u64>>,
 }
 
 /// A transaction that is being sent.
@@ -97,7 +102,15 @@ impl Dump {
             Some(known) => start_after(store, &identity, known, &settings.executed).await?,
             None => start_at(store, &request, is_blocking).await?,
         };
+        let record = replicas::Record {
+            server_id: request.server_id,
+            host: settings.host,
+            next: next_sequence,
+            seen: Duration::ZERO,
+            source_id: identity.server_id,
+        };
         let mut dump = Dump {
+            tracker: is_blocking.then(|| replicas::track(store.database(), record)),
             store: store.clone(),
             identity,
             heartbeat: settings.heartbeat,
@@ -125,6 +138,10 @@ impl Dump {
     /// The next events, or `None` at the end of the binlog if the client does not want to wait.
     pub async fn next(&mut self) -> Result<Option<Vec<Bytes>>> {
         while self.ready.is_empty() {
+            if let Some(tracker) = &self.tracker {
+                let next = self.next_sequence - u64::from(self.unfinished.is_some());
+                tracker.send_if_modified(|told| std::mem::replace(told, next) != next);
+            }
             if let Some(sending) = &mut self.unfinished {
                 sending.entry.read_on(self.store.database()).await.map_err(of_feed)?;
             }

@@ -87,13 +87,12 @@ pub fn offset_after_restore(end: u64) -> u64 {
     (end / FILE_BYTES + skipped) * FILE_BYTES
 }
 
-/// Deletes the files before the named one.
-pub async fn purge(store: &Store, name: &str) -> Result<()> {
+/// The sequence number of the first transaction in the named file.
+pub async fn start_of_file(store: &Store, name: &str) -> Result<u64> {
     let known = files(store).await?;
     let start = Position::parse(name, 0).filter(|it| known.iter().any(|end| end.file == it.file));
     let start = start.ok_or_else(|| Error::new(1373, "Target log not found in binlog index"))?;
-    let (sequence, _) = store.seek_feed(start.feed_offset()).await.map_err(store_error)?;
-    store.trim_feed(sequence).await.map_err(store_error)
+    Ok(store.seek_feed(start.feed_offset()).await.map_err(store_error)?.0)
 }
 
 #[cfg(test)]

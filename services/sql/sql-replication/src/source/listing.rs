@@ -46,6 +46,7 @@ impl EventListing {
         // The request has no flags, and the server id 0 of a client that does not wait.
         let request = [&offset.max(4).to_le_bytes()[..], &[0; 6], file.as_bytes()].concat();
         let settings = DumpSettings {
+            host: String::new(),
             heartbeat: None,
             checksum: Some("CRC32".into()),
             runs_assertions: true,

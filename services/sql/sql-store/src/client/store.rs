@@ -6,7 +6,7 @@ use crate::client::{fragments, node_calls};
 use crate::layout::{BUCKET, HEAD, Unused, data_range, feed};
 use crate::manager::Metrics;
 use crate::message::{Reply, Request};
-use crate::{FeedEntry, Isolation, LockList, Options, QueueWatch, Result};
+use crate::{FeedEntry, FeedPlace, Isolation, LockList, Options, QueueWatch, Result};
 use crate::{Scan, Session, Shard, Snapshot, Step, Transaction};
 use base::KeyRange;
 use bytes::Bytes;
@@ -132,6 +132,11 @@ impl Store {
         Ok(self.db.sizes(&BUCKET, &stored).await?)
     }
 
+    /// The same for the feed.
+    pub async fn feed_size(&self) -> Result<u64> {
+        Ok(self.db.sizes(&BUCKET, &feed::ranges()).await?.iter().sum())
+    }
+
     /// The database that it lies in.
     pub fn database(&self) -> &Database {
         &self.db
@@ -220,14 +225,32 @@ impl Store {
 
     /// The sequence number and the offset of the first entry that begins at or after an offset. If
     /// there is none, they are those of the next entry to be written.
-    pub fn seek_feed(&self, offset: u64) -> Pending<'_, Result<(u64, u64)>> {
+    pub async fn seek_feed(&self, offset: u64) -> Result<(u64, u64)> {
+        let place = self.find_in_feed(|it| it.offset >= offset).await?;
+        Ok((place.sequence, place.offset))
+    }
+
+    /// The first entry from which on `holds` is true, or else the next entry to be written.
+    pub fn find_in_feed<'a>(
+        &'a self,
+        holds: impl Fn(&FeedPlace) -> bool + Send + Sync + 'a,
+    ) -> Pending<'a, Result<FeedPlace>> {
         Box::pin(async move {
-            let (first, newest) = (self.feed_start().await?, self.indexed().await?);
-            let found = feed::search(self.database(), first, newest.feed_sequence, |it| {
-                it.offset >= offset
-            });
-            Ok(found.await?.unwrap_or((newest.feed_sequence + 1, newest.feed_bytes)))
+            let (first, end) = (self.feed_start().await?, self.feed_end().await?);
+            let found = feed::search(self.database(), first, end.sequence - 1, holds).await?;
+            Ok(found.unwrap_or(end))
         })
+    }
+
+    /// The place of the next entry to be written.
+    pub async fn feed_end(&self) -> Result<FeedPlace> {
+        let newest = self.indexed().await?;
+        Ok(FeedPlace { sequence: newest.feed_sequence + 1, offset: newest.feed_bytes, time: None })
+    }
+
+    /// Where an entry begins, if it is not trimmed and precedes a [`Store::feed_end`].
+    pub async fn place_in_feed(&self, sequence: u64) -> Result<Option<FeedPlace>> {
+        feed::place_of(self.database(), sequence).await
     }
 
     /// Deletes the entries of the feed before a sequence number.

@@ -14,6 +14,7 @@
 //! | `n` name | the last id of a counter |
 //! | `o` queue | the cursor of its reader |
 //! | `q` | present once a queue has been used |
+//! | `r` id | how far a reader of the feed has come, in a record of the store's user |
 //! | `s` holder, index | a chunk of a large transaction that is not applied yet, or its [`Progress`] |
 //! | `t` | the first sequence number of the feed |
 //! | `u` length, key, timestamp | the [`Version`] that the commit at this timestamp replaced |
@@ -57,6 +58,8 @@ pub const CURSORS: u8 = b'o';
 pub const EVENTS: u8 = b'b';
 pub const FEED: u8 = b'f';
 pub const RUNS: u8 = b'i';
+/// Begins the keys under which readers of the feed may note how far they have come.
+pub const FEED_READERS: u8 = b'r';
 pub const SLOT: u8 = b'w';
 pub const BATCHES: u8 = b'g';
 pub const STAGED: u8 = b's';

@@ -1,5 +1,6 @@
 //! Tests on nodes in memory. What MySQL answers is checked with real clients, in `e2e/sql`.
 
+mod binlog;
 mod builds;
 mod calls;
 mod changefeeds;

@@ -21,12 +21,10 @@ pub async fn log_dirs(call: &Call, request: DescribeLogDirsRequest) -> DescribeL
         Ok(topics) => directory.topics = topics,
         Err(_) => directory.error = Code::KAFKA_STORAGE_ERROR,
     }
-    let path = call.broker.context.directory_path();
     if call.may(&SEE_DISKS, CLUSTER)
-        && let Some(disk) = path.ancestors().find_map(|path| rustix::fs::statvfs(path).ok())
+        && let Some(disk) = call.broker.context.disk_space()
     {
-        directory.total_bytes = (disk.f_blocks * disk.f_frsize) as i64;
-        directory.usable_bytes = (disk.f_bavail * disk.f_frsize) as i64;
+        (directory.total_bytes, directory.usable_bytes) = (disk.size as i64, disk.free as i64);
     }
     DescribeLogDirsResponse { directories: vec![directory], ..default() }
 }

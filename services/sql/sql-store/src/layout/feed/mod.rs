@@ -15,6 +15,7 @@ use crate::layout::{
     self, BUCKET, EVENTS, FEED, FEED_START, FeedChunk, Field, RUNS, delete_keys, slots,
 };
 use crate::{Error, Result};
+use base::KeyRange;
 use bytes::Bytes;
 use entry::{Chunks, Home, PART_CHUNKS};
 use handle::db::Database;
@@ -34,11 +35,22 @@ const PAGE_RUNS: usize = 64;
 /// The most keys that one write deletes.
 const KEYS_IN_DELETE: usize = 500;
 
-/// Where an entry begins.
-#[derive(Clone, Copy)]
-pub struct Start {
+/// Where an entry of the feed begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FeedPlace {
+    /// Its [sequence number](FeedEntry::sequence).
+    pub sequence: u64,
+    /// Its [offset](FeedEntry::offset).
     pub offset: u64,
-    pub time_ms: u64,
+    /// When it was committed, since the Unix epoch. It is `None` for the next entry to be written.
+    pub time: Option<Duration>,
+}
+
+impl FeedPlace {
+    /// Whether it is committed at this time or later, or not yet.
+    pub fn is_since(&self, time: Duration) -> bool {
+        self.time.is_none_or(|own| own >= time)
+    }
 }
 
 /// Some of the entries from `first` to `last`, at least one. The stored head must have them all.
@@ -124,6 +136,12 @@ async fn read_chunks(db: &Database, first: u64, last: u64) -> Result<Vec<FeedEnt
     Ok(entries)
 }
 
+/// The keys of the feed's events and of its index.
+pub fn ranges() -> Vec<KeyRange> {
+    let own = [EVENTS, FEED, RUNS].map(|prefix| KeyRange::of_prefix(&[prefix]));
+    own.into_iter().chain(slots::events_before(u64::MAX)).collect()
+}
+
 pub async fn start(db: &Database) -> Result<u64> {
     Ok(layout::read(db, FEED_START).await?.unwrap_or(1))
 }
@@ -176,25 +194,25 @@ async fn trim_chunks(db: &Database, before: u64) -> Result<()> {
 
 /// Deletes the entries up to `last` that are older than `retention`.
 pub async fn expire(db: &Database, last: u64, retention: Duration) -> Result<()> {
-    let oldest_ms = db.time().await?.saturating_sub(retention).as_millis() as u64;
+    let oldest = db.time().await?.saturating_sub(retention);
     let first = start(db).await?;
-    let kept = search(db, first, last, |start| start.time_ms >= oldest_ms).await?;
-    let kept = kept.map_or(last + 1, |(sequence, _)| sequence);
+    let kept = search(db, first, last, |place| place.is_since(oldest)).await?;
+    let kept = kept.map_or(last + 1, |place| place.sequence);
     if kept > first { trim(db, kept).await } else { Ok(()) }
 }
 
-/// The first entry from which on `holds` is true, with its offset. The binary search begins with
+/// The first entry from which on `holds` is true. The binary search begins with
 /// the oldest entry, which is often the one.
 pub async fn search(
     db: &Database,
     first: u64,
     last: u64,
-    holds: impl Fn(&Start) -> bool,
-) -> Result<Option<(u64, u64)>> {
+    holds: impl Fn(&FeedPlace) -> bool,
+) -> Result<Option<FeedPlace>> {
     let (mut low, mut high, mut probe, mut found) = (first, last + 1, first, None);
     while low < high {
-        match start_of(db, probe).await?.filter(&holds) {
-            Some(start) => (high, found) = (probe, Some((probe, start.offset))),
+        match place_of(db, probe).await?.filter(&holds) {
+            Some(place) => (high, found) = (probe, Some(place)),
             None => low = probe + 1,
         }
         probe = low.midpoint(high);
@@ -202,14 +220,16 @@ pub async fn search(
     Ok(found)
 }
 
-async fn start_of(db: &Database, sequence: u64) -> Result<Option<Start>> {
+/// It is `None` for an entry that the index does not have yet, and may be for a trimmed one.
+pub async fn place_of(db: &Database, sequence: u64) -> Result<Option<FeedPlace>> {
+    let place = |offset, ms| FeedPlace { sequence, offset, time: Some(Duration::from_millis(ms)) };
     if let Some((_, run)) = db.range(&BUCKET, &runs_from(sequence).limit(1)).await?.pop()
         && let Some(entry) = Run::decode(run)?.entries().iter().find(|it| it.sequence == sequence)
     {
-        return Ok(Some(Start { offset: entry.offset, time_ms: entry.time_ms }));
+        return Ok(Some(place(entry.offset, entry.time_ms)));
     }
     let chunk: Option<FeedChunk> = layout::read(db, layout::numbered(FEED, &[sequence, 0])).await?;
-    Ok(chunk.map(|chunk| Start { offset: chunk.offset, time_ms: chunk.time_ms }))
+    Ok(chunk.map(|chunk| place(chunk.offset, chunk.time_ms)))
 }
 
 fn large_keys(timestamp: u64, chunks: u64) -> impl Iterator<Item = Bytes> {

@@ -3,6 +3,10 @@
 //! Counting keys walks over them. A count is therefore reused for a while, and the longer it took,
 //! the longer: all nodes together spend at most about 1 % of the time on it.
 
+mod directory;
+
+pub use directory::DirectoryBytes;
+
 use crate::Cluster;
 use api::leaderless::Ask;
 use api::{Call, Consistency, Reply};
@@ -11,7 +15,6 @@ use state::keyspace::sharded::is_system;
 use state::kv::scan::{Walk, WalkReply, WalkRequest};
 use state::kv::{Answer, BUCKETS, Bucket, Outcome};
 use state::leaderless::is_leaderless;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -104,18 +107,15 @@ pub async fn disk_space(cluster: &Cluster) -> Option<DiskSpace> {
     let measure = move || {
         let system = rustix::fs::statvfs(&directory).ok()?;
         let [free, size] = [system.f_bavail, system.f_blocks].map(|it| it * system.f_frsize);
-        Some(DiskSpace { used: bytes_below(&directory), free, size })
+        Some(DiskSpace { used: DirectoryBytes::of(&directory).total, free, size })
     };
     tokio::task::spawn_blocking(measure).await.ok()?
 }
 
-/// Files that are deleted during the walk are left out.
-fn bytes_below(directory: &Path) -> u64 {
-    let bytes = |entry: std::fs::DirEntry| {
-        let facts = entry.metadata().ok()?;
-        Some(if facts.is_dir() { bytes_below(&entry.path()) } else { facts.blocks() * 512 })
-    };
-    directory.read_dir().into_iter().flatten().flatten().filter_map(bytes).sum()
+/// What the node's data directory holds. It is measured on a thread that may block.
+pub async fn directory_bytes(cluster: &Cluster) -> Option<DirectoryBytes> {
+    let directory = cluster.metrics().usage.directory.clone();
+    tokio::task::spawn_blocking(move || DirectoryBytes::of(&directory)).await.ok()
 }
 
 /// A recent count of the keys in each database and bucket of a cluster with so many nodes.
