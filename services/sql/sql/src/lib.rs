@@ -15,7 +15,9 @@ pub use sql_engine::settings::{SERVES_BACKUP, cache_sizes};
 use kit::settings::{Alias, Scope};
 use kit::{Context, Service, Setting, Started, StreamHandler, Tab};
 use sql_engine::engine::Engine;
-use sql_engine::settings::{ACCOUNT_HOSTS, BINLOG_RETENTION, FENCE_COMMAND, MYSQL};
+use sql_engine::settings::{
+    ACCOUNT_HOSTS, BINLOG_BYTES_MAX, BINLOG_RETENTION, FENCE_COMMAND, MYSQL,
+};
 use sql_engine::{access, http, restore, wire};
 use sql_store::Store;
 use std::sync::Arc;
@@ -37,6 +39,10 @@ pub const SERVICE: Service = Service {
         Setting::number(BINLOG_RETENTION, 0, 87_600, "168").aliases(&[Alias::mysql("binlog_expire_logs_seconds").multiplied_by(3_600).zero_is_unlimited()]).about(&[
                 "How long the binlog keeps a transaction for replicas and change-capture tools.",
             ]),
+        Setting::bytes(BINLOG_BYTES_MAX, 0, 1 << 50, "0").about(&[
+            "The size above which the binlog drops its oldest transactions. With 0, it does that only",
+            "when a disk is about to be full.",
+        ]),
         Setting::list(FENCE_COMMAND, |_| Ok(()), "").scope(Scope::Node).secret().about(&[
                 "A program and its arguments, which fence the former source after a promotion of the SQL",
                 "replica. {host} and {port} stand for that server. Use the same list on every node.",
