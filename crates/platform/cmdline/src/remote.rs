@@ -50,6 +50,10 @@ impl kit::cli::Remote for Remote {
         Ok(Arc::clone(self.session.get_or_init(|| session)))
     }
 
+    fn separate_session(&self) -> Result<Arc<dyn kit::cli::Session>, Failed> {
+        Ok(Arc::new(Session::new(self.options()?)))
+    }
+
     fn has_bucket(&self, bucket: &Bucket) -> Result<bool, Failed> {
         let listed = system_buckets(&mut Client::new(self.options()?))?;
         let mut all = listed.as_ref().and_then(Value::items).unwrap_or_default().iter();

@@ -170,10 +170,11 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let Security { proxies, keys, metrics_need_login, ids_for_anyone, session_lifetime, compared } =
         setup.security;
     let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
+    let gateway_shares = [(); 2].map(|()| pool.share(connections_max));
     let limits = runtime::Limits {
         proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],
         memory_bytes: Some(crate::sizing::available_bytes(whole_process)),
-        connection_shares: vec![pool.share(connections_max), pool.share(connections_max)],
+        connection_shares: gateway_shares.to_vec(),
         ..limits
     };
     let options = ServerOptions {
@@ -228,7 +229,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let sentinel_address = plain.get("sentinel").copied();
     let tls_sentinel_address =
         setup.tls.as_ref().and_then(|tls| tls.listeners.get("sentinel")).copied();
-    let surroundings = Arc::new(RedisSurroundings::default());
+    let surroundings = Arc::new(RedisSurroundings::new(gateway_shares[0].clone()));
+    let slow_commands = Arc::new(resp::SlowCommands::default());
+    let slowlog = Some(Arc::clone(&slow_commands));
     let of_gateway = Arc::clone(&surroundings);
     let declarations = setup.declarations;
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn runtime::Gateway>> {
@@ -241,6 +244,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         let rules = users::rules::NodeRules { services: declarations };
         let redis = Resp::new(resp::Options {
             rule_check: Some(Arc::new(rules)),
+            slow_commands: slowlog,
             observer: Some(resp::CommandObserver(Arc::new(observe))),
             password: password.clone(),
             policy: policy.clone(),
@@ -270,6 +274,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             port: port(1),
             cluster: facts.cluster,
             traced_one_in,
+            observer: Some(Arc::new(services::TreeTraffic(Arc::clone(&facts.metrics)))),
             seed: facts.seed ^ 1,
             ..setup.tree
         });
@@ -292,6 +297,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         proxies,
         advertised: setup.advertised,
         surroundings,
+        slow_commands,
+        gateway_shares,
         directory,
         dev: setup.dev,
         settings: setup.services,

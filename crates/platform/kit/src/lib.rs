@@ -23,6 +23,7 @@
 //! | [`resources`] | the compute pool, the memory budget and supervised tasks |
 //! | [`http`] | runs HTTP requests within those limits |
 //! | [`metrics`] | counters, gauges and histograms for `/metrics` |
+//! | [`saved`] | keeps a list in a node's memory over a restart |
 //! | [`usage`] | the sizes of what a service stores, for `underpin usage` |
 //! | [`quota`] | a user's limits on connections, requests and bytes |
 //! | [`backup`] | what a service adds to backups besides its system buckets |
@@ -51,6 +52,7 @@ pub mod proxy;
 pub mod quota;
 pub mod restore;
 pub mod role;
+pub mod saved;
 mod scram;
 pub mod secrets;
 mod service;

@@ -128,6 +128,14 @@ pub struct Metrics {
     pub request: Histogram,
     /// How long Redis commands took.
     pub commands: CommandTimes,
+    /// Errors that were sent to Redis clients.
+    pub command_errors: Counter,
+    /// How long the requests of ZooKeeper's clients took.
+    pub tree_request: Histogram,
+    /// Those that were answered with an error code.
+    pub tree_errors: Counter,
+    /// Those that the cluster could not answer.
+    pub tree_failures: Counter,
     /// Disk space and keys, which are measured on demand.
     pub usage: Usage,
     /// Client connections open now.

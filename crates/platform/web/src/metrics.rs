@@ -135,6 +135,8 @@ impl Page {
             let labels = [("node", node), ("group", group.name())];
             self.labelled_histogram("underpin_command_seconds", help, &labels, time);
         }
+        let help = "How long the requests of ZooKeeper's clients took, without pings.";
+        self.histogram("underpin_tree_request_seconds", help, node, &metrics.tree_request);
         let turn = &metrics.turn;
         self.histogram("underpin_turn_seconds", "Duration of event loop turns.", node, turn);
         let cpu = &metrics.turn_cpu;
@@ -192,6 +194,21 @@ impl Page {
             ("underpin_requests_total", "Client requests.", &metrics.requests),
             ("underpin_answers_total", "Replies to clients.", &metrics.answers),
             ("underpin_failures_total", "Replies that were failures.", &metrics.failures),
+            (
+                "underpin_command_errors_total",
+                "Errors that were sent to Redis clients, for any reason.",
+                &metrics.command_errors,
+            ),
+            (
+                "underpin_tree_errors_total",
+                "Requests of ZooKeeper's clients that got an error code, such as NoNode.",
+                &metrics.tree_errors,
+            ),
+            (
+                "underpin_tree_failures_total",
+                "Connections of ZooKeeper's clients that were closed because a request failed.",
+                &metrics.tree_failures,
+            ),
             (
                 "underpin_trace_spans_lost_total",
                 "Trace spans dropped because the collector was too slow.",

@@ -34,6 +34,7 @@ mod dispatch;
 mod options;
 mod reply;
 mod server;
+mod slow_commands;
 mod surroundings;
 mod table;
 
@@ -54,6 +55,7 @@ use wire::visitor::{Introduce, Visitor};
 
 pub use options::{ClusterMode, CommandObserver, Discovery, Options, RuleCheck};
 pub use server::access::check as check_commands_exist;
+pub use slow_commands::{SlowCommand, SlowCommands};
 pub use surroundings::{Addresses, CachePart, KeyCount, Member, ProcessUsage, Surroundings};
 
 /// Whether a user may run a command in a database or bucket. `None` if there is no such command.
@@ -112,6 +114,9 @@ impl Gateway for Resp {
         sentinel_events::announce(&mut self.server, now);
         let usage = self.server.usage();
         self.server.stats.measure_rates(now.mono, usage);
+        if let Some(surroundings) = &self.server.options.surroundings {
+            surroundings.count_errors(std::mem::take(&mut self.server.stats.unreported_errors));
+        }
         let timeout = self.server.options.timeout.as_nanos() as u64;
         if timeout == 0 {
             return;

@@ -1,5 +1,6 @@
 //! The settings of the Redis protocol on a node.
 
+use super::slow_commands::SlowCommands;
 use super::surroundings::Surroundings;
 use crate::guard::Policy;
 use base::{Bytes, NodeId};
@@ -70,6 +71,8 @@ pub struct Options {
     pub traced_one_in: u64,
     /// Who is told how long commands take. Default: nobody.
     pub observer: Option<CommandObserver>,
+    /// Where the entries of SLOWLOG are kept. Default: in a list of the gateway's own.
+    pub slow_commands: Option<Arc<SlowCommands>>,
     /// Checks the rules of ACL SETUSER against the node's services and version. Default: nothing.
     pub rule_check: Option<Arc<dyn RuleCheck>>,
     /// For RANDOMKEY, and ids of traces.
@@ -107,6 +110,7 @@ impl Default for Options {
             has_io_threads: false,
             traced_one_in: 0,
             observer: None,
+            slow_commands: None,
             rule_check: None,
             seed: 0,
         }

@@ -33,6 +33,9 @@ pub trait Surroundings: std::fmt::Debug + Send + Sync {
 
     /// What the process has used since it started.
     fn usage(&self) -> ProcessUsage;
+
+    /// Is told how many errors were sent to clients since the last call.
+    fn count_errors(&self, _errors: u64) {}
 }
 
 /// A node, as Redis clients reach it.
@@ -90,4 +93,6 @@ pub struct ProcessUsage {
     pub received_bytes: u64,
     /// Bytes that it has sent to them.
     pub sent_bytes: u64,
+    /// Redis clients that it has turned away at the limit on connections.
+    pub rejected_connections: u64,
 }

@@ -99,6 +99,16 @@ enum Format {
     Word(&'static str),
 }
 
+impl Format {
+    /// Whether a client's program has asked for it within a session.
+    fn is_request(&self) -> bool {
+        !matches!(
+            self,
+            Format::Session(..) | Format::Plain(PING) | Format::Silent | Format::Word(_)
+        )
+    }
+}
+
 impl Conn {
     pub(super) fn new(id: ConnId, opened: Mono, address: String) -> Conn {
         let ip = address
@@ -553,7 +563,10 @@ impl Conn {
     ) {
         let Some(slot) = self.slot(seq).and_then(|place| self.slots.get_mut(place)) else { return };
         // What became of it nobody knows, or somebody else can say: the client asks again.
-        let Ok(reply) = result else { return self.end() };
+        let Ok(reply) = result else {
+            shared.options.observer.iter().for_each(|observer| observer.failed());
+            return self.end();
+        };
         let mut answer = Vec::new();
         match (&slot.format, reply) {
             (Format::Session(connect, timeout_ms, password), Reply::Did(did)) => {
@@ -623,6 +636,12 @@ impl Conn {
                 let took_ms = now.since(slot.came) / MILLISECOND;
                 self.traffic.answered(took_ms);
                 shared.traffic.answered(took_ms);
+            }
+            if let Some(observer) = &shared.options.observer
+                && slot.format.is_request()
+            {
+                let took = Duration::from_nanos(now.since(slot.came));
+                observer.answered(took, reply::is_error(&answer));
             }
             self.first += 1;
             self.write_events();

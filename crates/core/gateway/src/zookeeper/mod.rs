@@ -16,6 +16,7 @@
 
 mod access;
 mod conn;
+mod observer;
 mod quota;
 mod reply;
 mod request;
@@ -30,7 +31,9 @@ use api::{Answer, FromConn, Gateway, Push, Reply, Told as Pushed};
 use base::{Bytes, ConnId, Failure, Random, Time, Wall};
 use bytes::BytesMut;
 use conn::Conn;
+pub use observer::Observer;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use wire::visitor::{Introduce, Visitor};
 pub use words::WORDS;
 
@@ -79,6 +82,8 @@ pub struct Options {
     pub cluster: base::ClusterId,
     /// One request in so many is traced though nobody asked for it. Default: 0, none.
     pub traced_one_in: u64,
+    /// Who is told about each request. Default: nobody.
+    pub observer: Option<Arc<dyn Observer>>,
     /// For the passwords of sessions, and ids of traces.
     pub seed: u64,
 }
@@ -102,6 +107,7 @@ impl Default for Options {
             port: 2181,
             cluster: base::ClusterId(0),
             traced_one_in: 0,
+            observer: None,
             seed: 0,
         }
     }

@@ -15,6 +15,12 @@ pub fn header(out: &mut Vec<u8>, xid: i32, zxid: i64, error: i32) -> Writer<'_> 
     frame
 }
 
+/// Whether an answer that begins with such a header has an error.
+pub fn is_error(answer: &[u8]) -> bool {
+    // The frame's length, the xid and the zxid come first.
+    answer.get(16..20).is_some_and(|code| code != [0; 4])
+}
+
 /// An event of a watch.
 pub fn event(out: &mut Vec<u8>, notice: &Notice) {
     const CONNECTED: i32 = 3;

@@ -12,6 +12,8 @@
 //! | `other_nodes`, `clients`, `caches` | ask the other nodes for their Redis clients and their parts of caches |
 //! | `sentinel`, `replica_clients` | the Sentinel port, and the clients that have asked for replicas |
 //! | `cut_off` | sends the gRPC port's clients away from a node without a majority |
+//! | `slow_commands` | saves the entries of SLOWLOG, and lists those of all nodes |
+//! | `traffic` | the metrics of requests to the tree and to the services' HTTP routes |
 //! | `usage` | the metrics of memory, connections and panics |
 
 mod address_book;
@@ -26,10 +28,12 @@ mod port;
 mod replica_clients;
 mod running;
 mod sentinel;
+mod slow_commands;
 mod socket;
 pub(crate) mod standby;
 mod surroundings;
 mod threads;
+mod traffic;
 mod usage;
 mod users;
 
@@ -42,6 +46,7 @@ pub use running::{Running, Sockets, Start};
 pub use sentinel::SENTINEL;
 pub use surroundings::RedisSurroundings;
 pub use threads::Threads;
+pub use traffic::TreeTraffic;
 pub use users::DEV_KEY;
 
 use kit::{Listener, Service};

@@ -18,6 +18,9 @@ use tokio::time::{sleep, timeout};
 /// reset, and its client may never see the last answer.
 const LINGER: Duration = Duration::from_millis(200);
 
+/// The listeners that the node's own thread serves. They have no [`Port`].
+pub const GATEWAYS: [&str; 2] = ["resp", "zookeeper"];
+
 /// A listener with its share of the node.
 #[derive(Clone)]
 pub struct Port {

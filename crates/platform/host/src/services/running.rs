@@ -2,18 +2,22 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{Port, RedisSurroundings, SENTINEL, Threads, sentinel, standby, usage};
+use super::port::GATEWAYS;
+use super::{
+    Port, RedisSurroundings, SENTINEL, Threads, sentinel, slow_commands, standby, traffic, usage,
+};
 use crate::differences::Differences;
 use crate::proxies::ByListener;
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use crate::users::logouts::Logouts;
 use crate::users::sessions::{Sessions, Signer};
 use axum::Router;
+use gateway::resp::SlowCommands;
 use kit::cli::report::{Exit, Failed};
 use kit::standby::Gate;
 use kit::{Context, GRPC, Host, Listener, Peers, Service, Settings};
 use resources::Resources;
-use resources::connections::Pool;
+use resources::connections::{Pool, Share};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -54,6 +58,10 @@ pub struct Start<'a> {
     pub advertised: Advertised,
     /// What the Redis gateway asks.
     pub surroundings: Arc<RedisSurroundings>,
+    /// The entries of its slow log.
+    pub slow_commands: Arc<SlowCommands>,
+    /// The connections of the Redis gateway, and those of ZooKeeper's.
+    pub gateway_shares: [Share; 2],
     /// The parent of the services' directories.
     pub directory: PathBuf,
     /// Whether this is `underpin dev`.
@@ -122,7 +130,7 @@ impl std::fmt::Debug for Running {
 fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed> {
     let Start { server, all, access, sockets, tls, advertised, directory, dev, .. } = start;
     let Start { mut settings, web, connections, connections_max, keepalive_s, proxies, .. } = start;
-    let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
+    let gateways = GATEWAYS.into_iter().zip(server.client_addresses().iter().copied());
     let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let listeners = Listeners {
         plain: gateways.chain(bound).collect(),
@@ -145,10 +153,15 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     };
     let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     start.surroundings.connect(&host);
-    tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
+    let shares = ports.iter().map(|(name, port)| (*name, port.share.clone()));
+    let shares = shares.chain(GATEWAYS.into_iter().zip(start.gateway_shares));
+    tasks.spawn(usage::watch(host.metrics(), resources, shares, connections_max));
     let differences = Differences::start(Peers::new(host.transport(), "settings"), start.compared);
     let (mut maintenance, closed) = standby::start(host.clone(), host.switches.clone(), tasks);
     let (mut http, mut checks) = (Router::new(), vec![Arc::new(differences) as _, closed]);
+    let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "slowlog");
+    let slow = slow_commands::start(context, start.slow_commands, web.permissions.clone());
+    maintenance = maintenance.merge(slow);
     if let Some(book) = book {
         crate::users::usage::report(Arc::clone(&book), host.metrics());
         let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "secrets");
@@ -164,7 +177,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings);
         let started = (service.start)(&context)
             .map_err(|why| failed(&format!("the service {} cannot start", service.name), why))?;
-        http = http.merge(started.http);
+        http = http.merge(traffic::measured(started.http, service.name, host.metrics()));
         maintenance = maintenance.merge(started.maintenance);
         grpc = grpc.merge(started.grpc);
         handlers.extend(started.streams);

@@ -8,14 +8,19 @@ use super::replica_clients::ReplicaClients;
 use gateway::resp::{Addresses, CachePart, KeyCount, Member, ProcessUsage, Surroundings};
 use handle::peers::{Address, Node, Peers};
 use kit::Host;
+use resources::connections::Share;
 use runtime::usage::{Keys, known_keys};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
 /// The gateway starts before the services, and learns nothing until they run.
-#[derive(Debug, Default)]
-pub struct RedisSurroundings(OnceLock<Parts>);
+#[derive(Debug)]
+pub struct RedisSurroundings {
+    parts: OnceLock<Parts>,
+    /// The gateway's part of the process's connections.
+    connections: Share,
+}
 
 #[derive(Debug)]
 struct Parts {
@@ -27,10 +32,15 @@ struct Parts {
 }
 
 impl RedisSurroundings {
+    /// The surroundings of a gateway that takes its connections from this share.
+    pub fn new(connections: Share) -> RedisSurroundings {
+        RedisSurroundings { parts: OnceLock::new(), connections }
+    }
+
     /// Call it inside the services' runtime.
     pub(super) fn connect(&self, host: &Arc<NodeHost>) {
         let peers = |name| Peers::new(host.transport(), name);
-        self.0.get_or_init(|| Parts {
+        self.parts.get_or_init(|| Parts {
             host: Arc::downgrade(host),
             runtime: Handle::current(),
             clients: OtherClients::start(peers("clients"), host.node.clone()),
@@ -40,7 +50,7 @@ impl RedisSurroundings {
     }
 
     fn with<T>(&self, ask: impl FnOnce(&Parts) -> T) -> Option<T> {
-        let parts = self.0.get()?;
+        let parts = self.parts.get()?;
         let _entered = parts.runtime.enter();
         Some(ask(parts))
     }
@@ -74,7 +84,7 @@ impl Surroundings for RedisSurroundings {
     }
 
     fn is_replica_client(&self, client: u64) -> bool {
-        self.0.get().is_some_and(|parts| parts.replica_clients.contains(client))
+        self.parts.get().is_some_and(|parts| parts.replica_clients.contains(client))
     }
 
     fn key_counts(&self, waited: Duration) -> Option<Vec<KeyCount>> {
@@ -101,8 +111,13 @@ impl Surroundings for RedisSurroundings {
             cpu: process_cpu(),
             received_bytes: host.node.metrics().client_bytes_received.get(),
             sent_bytes: host.node.metrics().client_bytes_sent.get(),
+            rejected_connections: self.connections.counts().over_limit,
         });
         usage.unwrap_or_default()
+    }
+
+    fn count_errors(&self, errors: u64) {
+        self.with_host(|host| host.node.metrics().command_errors.add(errors));
     }
 }
 

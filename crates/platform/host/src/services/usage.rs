@@ -1,6 +1,6 @@
 //! The metrics of a node's memory budget, connections, compute pool and panics.
 
-use super::port::Port;
+use super::port::GATEWAYS;
 use kit::metrics::{Counter, Gauge, Registry};
 use resources::connections::Share;
 use resources::{Resources, compute, tasks};
@@ -13,16 +13,21 @@ struct ListenerMetrics {
     share: Share,
     connections: Gauge,
     over_limit: Counter,
-    memory: Gauge,
+    /// The gateways' requests do not count against the budget.
+    memory: Option<Gauge>,
 }
 
 /// Registers the metrics, and returns the task that keeps them current.
-pub fn watch<'a>(
+pub fn watch(
     registry: &Registry,
     resources: Resources,
-    ports: impl Iterator<Item = &'a Port>,
+    shares: impl Iterator<Item = (&'static str, Share)>,
+    connections_max: usize,
 ) -> impl Future<Output = ()> + 'static {
-    let listeners: Vec<_> = ports.map(|port| ListenerMetrics::new(registry, port)).collect();
+    let listeners =
+        Vec::from_iter(shares.map(|(name, share)| ListenerMetrics::new(registry, name, share)));
+    let help = "The most connections that one listener may have.";
+    registry.gauge("underpin_listener_connections_max", help, &[]).set(connections_max as u64);
     let gauges = [
         (
             "underpin_request_memory_budget_bytes",
@@ -49,7 +54,9 @@ pub fn watch<'a>(
                 let counts = share.counts();
                 connections.set(counts.open as u64);
                 over_limit.add(counts.over_limit - over_limit.get());
-                memory.set(usage.held_bytes.get(name).copied().unwrap_or(0) as u64);
+                if let Some(memory) = memory {
+                    memory.set(usage.held_bytes.get(name).copied().unwrap_or(0) as u64);
+                }
             }
             tokio::time::sleep(REFRESH).await;
         }
@@ -57,14 +64,14 @@ pub fn watch<'a>(
 }
 
 impl ListenerMetrics {
-    fn new(registry: &Registry, port: &Port) -> ListenerMetrics {
-        let labels = &[("listener", port.listener.name)];
+    fn new(registry: &Registry, name: &'static str, share: Share) -> ListenerMetrics {
+        let labels = &[("listener", name)];
         ListenerMetrics {
-            name: port.listener.name,
-            share: port.share.clone(),
+            name,
+            share,
             connections: registry.gauge(
                 "underpin_listener_connections",
-                "The open connections of a service's listener.",
+                "The open connections of a listener.",
                 labels,
             ),
             over_limit: registry.counter(
@@ -72,11 +79,13 @@ impl ListenerMetrics {
                 "Clients that came while the listener had no room.",
                 labels,
             ),
-            memory: registry.gauge(
-                "underpin_request_memory_bytes",
-                "The memory that the requests of a listener hold.",
-                labels,
-            ),
+            memory: (!GATEWAYS.contains(&name)).then(|| {
+                registry.gauge(
+                    "underpin_request_memory_bytes",
+                    "The memory that the requests of a listener hold.",
+                    labels,
+                )
+            }),
         }
     }
 }

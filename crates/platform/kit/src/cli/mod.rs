@@ -39,6 +39,11 @@ pub trait Remote {
     /// HTTP connections for a command that sends many requests, or bodies that are not JSON.
     fn session(&self) -> Result<Arc<dyn Session>, Failed>;
 
+    /// Another such session, whose failures do not make the first one leave its node.
+    fn separate_session(&self) -> Result<Arc<dyn Session>, Failed> {
+        self.session()
+    }
+
     /// Whether a system bucket has been created, which tells whether its service is in use. It needs
     /// no HTTP port. A user without `+@all ~*` sees no system bucket.
     fn has_bucket(&self, bucket: &handle::db::Bucket) -> Result<bool, Failed>;

@@ -8,9 +8,7 @@ use crate::resp::conn::subscriber;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{CommandError, arity};
 use crate::resp::reply::format::{Format, Plan};
-use crate::resp::server::latency::Latency;
 use crate::resp::server::shared::Server;
-use crate::resp::server::stats::Stats;
 use api::{Call, channel};
 use base::Bytes;
 use state::keyspace::events::Events;
@@ -298,9 +296,9 @@ pub fn memory(text: &str) -> Option<u64> {
 }
 
 /// CONFIG RESETSTAT
-pub fn resetstat(latency: &mut Latency, stats: &mut Stats, out: &mut Out) {
-    *stats = Default::default();
-    latency.forget_calls();
+pub fn resetstat(server: &mut Server, out: &mut Out) {
+    server.stats.reset(server.usage());
+    server.latency.forget_calls();
     write_status(out, Ok("OK"));
 }
 

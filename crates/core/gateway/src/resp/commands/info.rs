@@ -172,6 +172,8 @@ fn stats(Facts { status, server, caches, cache, .. }: &Facts, text: &mut Vec<u8>
     line(text, format_args!("total_net_output_bytes:{}", usage.sent_bytes));
     line(text, format_args!("instantaneous_input_kbps:{:.2}", received as f64 / 1024.0));
     line(text, format_args!("instantaneous_output_kbps:{:.2}", sent as f64 / 1024.0));
+    let rejected = usage.rejected_connections.saturating_sub(stats.rejected_before);
+    line(text, format_args!("rejected_connections:{rejected}"));
     line(text, format_args!("total_error_replies:{}", stats.errors));
     line(text, format_args!("keyspace_hits:{}", stats.hits));
     line(text, format_args!("keyspace_misses:{}", stats.misses));

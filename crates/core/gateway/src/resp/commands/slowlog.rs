@@ -18,14 +18,14 @@ pub fn get(slowlog: &Slowlog, args: &[Bytes], out: &mut Out) {
         _ => Err(wrong_argument_count(&args[1], "SLOWLOG")),
     };
     let entries = match count {
-        Ok(count) => slowlog.entries.iter().take(count),
+        Ok(count) => slowlog.entries.newest(count),
         Err(wrong) => return write_status(out, Err(wrong)),
     };
     out.array(entries.len());
     for entry in entries {
         out.array(6);
         out.integer(entry.id);
-        out.integer(entry.at_s as i64);
+        out.integer((entry.ended_ms / 1000) as i64);
         out.integer(entry.took_us as i64);
         out.array(entry.words.len());
         entry.words.iter().for_each(|word| out.bulk(word));
@@ -36,11 +36,11 @@ pub fn get(slowlog: &Slowlog, args: &[Bytes], out: &mut Out) {
 
 /// SLOWLOG LEN
 pub fn len(slowlog: &Slowlog, out: &mut Out) {
-    out.integer(slowlog.entries.len() as i64);
+    out.integer(slowlog.entries.count() as i64);
 }
 
 /// SLOWLOG RESET
-pub fn reset(slowlog: &mut Slowlog, out: &mut Out) {
+pub fn reset(slowlog: &Slowlog, out: &mut Out) {
     slowlog.entries.clear();
     write_status(out, Ok("OK"));
 }

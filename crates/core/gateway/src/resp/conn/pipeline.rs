@@ -214,7 +214,7 @@ impl Pipeline {
             return self.push(spec, resp3, 0, Order::None, Body::Written(reply.freeze()));
         }
         if !self.silence() {
-            self.out.write(|buffer| buffer.extend_from_slice(&reply));
+            self.out.write_reply(spec, |buffer| buffer.extend_from_slice(&reply));
         }
     }
 

@@ -81,7 +81,7 @@ pub fn local(
         L::CommandList => command::list(args, out),
         L::Help => command::help(args, out),
         L::ConfigGet => config::get(server, args, out),
-        L::ConfigResetstat => config::resetstat(&mut server.latency, &mut server.stats, out),
+        L::ConfigResetstat => config::resetstat(server, out),
         L::ConfigRewrite => config::rewrite(out),
         L::Auth => {
             let (state, anonymous) = (&mut conn.state, conn.origin.anonymous);
@@ -110,7 +110,7 @@ pub fn local(
         L::Unpause => pause::unpause(&mut server.pause, out),
         L::SlowlogGet => slowlog::get(&server.slowlog, args, out),
         L::SlowlogLen => slowlog::len(&server.slowlog, out),
-        L::SlowlogReset => slowlog::reset(&mut server.slowlog, out),
+        L::SlowlogReset => slowlog::reset(&server.slowlog, out),
         L::TraceOff => trace::off(&mut conn.traced, out),
         L::TraceStart => trace::start(&mut conn.traced, &mut server.sampler, args, out),
         L::TrackingGetredir => tracking::getredir(&conn.tracking, out),

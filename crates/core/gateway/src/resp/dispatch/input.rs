@@ -80,6 +80,7 @@ pub fn receive(
             Step::GivenUp => refuse(conn, server, errors::NO_ROOM),
             Step::Broken(broken) => {
                 conn.error(broken.text());
+                server.stats.count_errors(&mut conn.pipeline.out);
                 conn.pipeline.closing = true;
             }
         }

@@ -100,7 +100,7 @@ pub fn write_answer(
     quota::count_output(conn, now, api::weight_of_one(&answer));
     let (answer, output) = (shape.say(answer, spec.name), &mut conn.pipeline.out);
     let before = output.len();
-    output.write(|buffer| answer::write(&answer, &mut Out::new(buffer, resp3)));
+    output.write_reply(spec, |buffer| answer::write(&answer, &mut Out::new(buffer, resp3)));
     let bytes = output.len() - before;
     server.stats.count_errors(output);
     conn.pipeline.note_reply(bytes);
@@ -193,7 +193,7 @@ pub fn reply(
             buffer.truncate(before);
             Out::new(&mut buffer, false).error(errors::NO_ROOM_FOR_ANSWERS.as_bytes());
         }
-        conn.pipeline.out.note_error(&buffer[before..]);
+        conn.pipeline.out.note_errors(spec, &buffer[before..]);
         conn.pipeline.out.close(buffer);
         return;
     }

@@ -4,7 +4,9 @@
 //! megabytes that wait for it would be copied each time the buffer grows, in one turn of the node. So
 //! it is a queue of pieces: replies are written onto the last one, and the socket takes the first.
 
+use crate::resp::table::Spec;
 use bytes::BytesMut;
+use state::keyspace::spec::Group;
 use std::collections::VecDeque;
 
 /// A piece that has so many bytes gets no further reply.
@@ -91,13 +93,32 @@ impl Output {
         let mut piece = self.open();
         let before = piece.len();
         write(&mut piece);
-        self.note_error(&piece[before..]);
+        self.errors.extend(error_code(&piece[before..]));
         self.close(piece);
     }
 
-    /// Remembers a reply's first word if it is an error.
-    pub fn note_error(&mut self, reply: &[u8]) {
-        self.errors.extend(error_code(reply));
+    /// The same for the whole reply to a command.
+    #[inline]
+    pub fn write_reply(&mut self, spec: &Spec, write: impl FnOnce(&mut BytesMut)) {
+        if !may_nest_errors(spec) {
+            return self.write(write);
+        }
+        let mut piece = self.open();
+        let before = piece.len();
+        write(&mut piece);
+        self.note_errors(spec, &piece[before..]);
+        self.close(piece);
+    }
+
+    /// Remembers the first word of each error in the reply to a command.
+    pub fn note_errors(&mut self, spec: &Spec, mut reply: &[u8]) {
+        loop {
+            self.errors.extend(error_code(reply));
+            match may_nest_errors(spec).then(|| after_element(reply)).flatten() {
+                Some(rest) => reply = rest,
+                None => return,
+            }
+        }
     }
 
     /// One of these words.
@@ -112,6 +133,20 @@ impl Output {
             self.behind.push_back(piece);
         }
     }
+}
+
+/// Whether a command's reply may be a list that has errors. As in Redis, each of them counts.
+fn may_nest_errors(spec: &Spec) -> bool {
+    matches!(spec.group, Group::Transactions | Group::Scripting)
+}
+
+/// What follows the first string, number, error or head of a list in encoded replies.
+fn after_element(replies: &[u8]) -> Option<&[u8]> {
+    let (line, rest) = replies.split_at(replies.iter().position(|byte| *byte == b'\n')? + 1);
+    let [b'$' | b'=', length @ .., b'\r', b'\n'] = line else { return Some(rest) };
+    // A null string has the length -1, and no further line.
+    let length = str::from_utf8(length).ok().and_then(|digits| digits.parse::<usize>().ok());
+    rest.get(length.map_or(0, |bytes| bytes + 2)..)
 }
 
 /// The first word of a reply that is an error. As in Redis, one without a short first word is `ERR`.

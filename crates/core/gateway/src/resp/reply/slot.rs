@@ -141,7 +141,9 @@ impl Slot {
     ) -> Option<ListTail> {
         let (spec, resp3) = (self.spec, self.resp3);
         match self.body {
-            Body::Written(reply) => output.write(|buffer| buffer.extend_from_slice(&reply)),
+            Body::Written(reply) => {
+                output.write_reply(spec, |buffer| buffer.extend_from_slice(&reply));
+            }
             Body::Waiting(_) => unreachable!("{} was written before its answer came", spec.name),
             Body::Answered(_, Err(failure)) => output.write(|buffer| {
                 Out::new(buffer, resp3).error(errors::failure(spec, &failure).as_bytes());
@@ -150,7 +152,7 @@ impl Slot {
             Body::Answered(Format::Kv(Shape::Plain), Ok(reply)) if ListTail::is_long(&reply) => {
                 return ListTail::of(reply, resp3, output);
             }
-            Body::Answered(format, Ok(reply)) => output.write(|buffer| {
+            Body::Answered(format, Ok(reply)) => output.write_reply(spec, |buffer| {
                 format::write(format, reply, spec, info, &mut Out::new(buffer, resp3));
             }),
         }

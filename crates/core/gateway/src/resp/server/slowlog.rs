@@ -10,11 +10,13 @@
 //! that an earlier request has left.
 
 use crate::resp::conn::Conn;
+use crate::resp::slow_commands::SlowCommands;
 use crate::resp::table::{self, Spec};
-use base::time::SECOND;
+use base::time::MILLISECOND;
 use base::{Bytes, Time};
+use state::keyspace::sharded::is_system;
 use state::redis::args::is;
-use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// Words of an entry, and bytes of each, as in Redis.
 const WORDS_MAX: usize = 32;
@@ -31,20 +33,16 @@ pub struct Slowlog {
     pub slower_than_us: i64,
     /// `slowlog-max-len`
     pub entries_max: usize,
-    /// The latest first.
-    pub entries: VecDeque<Entry>,
-    id_next: i64,
+    pub entries: Arc<SlowCommands>,
     spares: Vec<Vec<Bytes>>,
 }
 
-impl Default for Slowlog {
-    fn default() -> Slowlog {
-        let (entries, spares) = (VecDeque::new(), Vec::new());
-        Slowlog { slower_than_us: 10_000, entries_max: 128, entries, id_next: 0, spares }
-    }
-}
-
 impl Slowlog {
+    /// A log with Redis' default settings.
+    pub fn new(entries: Arc<SlowCommands>) -> Slowlog {
+        Slowlog { slower_than_us: 10_000, entries_max: 128, entries, spares: Vec::new() }
+    }
+
     /// Takes as many of a request's words as an entry would show.
     pub fn keep(&mut self, args: &mut Vec<Bytes>) -> Vec<Bytes> {
         if args.len() > WORDS_MAX {
@@ -72,8 +70,7 @@ impl Slowlog {
         }
     }
 
-    /// On a node that is overloaded everything is slow, so an entry takes the memory of the one that it pushes
-    /// out, whose words are handed back.
+    /// Returns the words of the entry that the new one pushes out.
     #[cold]
     fn log(
         &mut self,
@@ -84,27 +81,15 @@ impl Slowlog {
         took_us: u64,
     ) -> Vec<Bytes> {
         shorten(&mut words);
-        redact(spec, &mut words);
-        let full = self.entries.len() >= self.entries_max;
-        let old = self.entries.pop_back_if(|_| full).unwrap_or_default();
-        let mut address = old.address;
-        address.clone_from(&conn.address);
-        let (id, at_s, name) = (self.id_next, now.wall.0 / SECOND, conn.state.name.clone());
-        self.id_next += 1;
-        self.entries.push_front(Entry { id, at_s, took_us, words, address, name });
-        self.entries.truncate(self.entries_max);
-        old.words
+        redact(spec, conn, &mut words);
+        self.entries.add(self.entries_max, |entry| {
+            (entry.ended_ms, entry.took_us) = (now.wall.0 / MILLISECOND, took_us);
+            std::mem::swap(&mut entry.words, &mut words);
+            entry.address.clone_from(&conn.address);
+            (entry.name, entry.user) = (conn.state.name.clone(), conn.state.user.clone());
+        });
+        words
     }
-}
-
-#[derive(Debug, Default)]
-pub struct Entry {
-    pub id: i64,
-    pub at_s: u64,
-    pub took_us: u64,
-    pub words: Vec<Bytes>,
-    pub address: String,
-    pub name: Bytes,
 }
 
 /// Copies of the first of too many words, and how many more there are.
@@ -131,10 +116,11 @@ fn shorten(words: &mut [Bytes]) {
     }
 }
 
-fn redact(spec: &Spec, words: &mut [Bytes]) {
+/// The rows of a system bucket, which a restore writes, may hold secrets too.
+fn redact(spec: &Spec, conn: &Conn, words: &mut [Bytes]) {
     let announces = |word: &Bytes| BEFORE_SECRETS.iter().any(|known| is(word, known));
-    let last_shown =
-        if spec.has(table::NO_AUTH) { Some(0) } else { words.iter().position(announces) };
+    let is_secret = spec.has(table::NO_AUTH) || is_system(conn.state.db);
+    let last_shown = if is_secret { Some(0) } else { words.iter().position(announces) };
     if let Some(at) = last_shown {
         words[at + 1..].fill(Bytes::from_static(b"(redacted)"));
     }

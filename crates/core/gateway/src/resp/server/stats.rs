@@ -16,6 +16,10 @@ pub struct Stats {
     pub errors: u64,
     /// The same by their first words.
     pub error_codes: BTreeMap<Vec<u8>, u64>,
+    /// The errors that the host's metrics do not have yet.
+    pub unreported_errors: u64,
+    /// The host's count of rejected connections at the last reset.
+    pub rejected_before: u64,
     pub evicted: u64,
     /// Entries that ACL LOG has had.
     pub acl_log_entries: u64,
@@ -29,6 +33,13 @@ pub struct Stats {
 }
 
 impl Stats {
+    /// Counts from zero again.
+    pub fn reset(&mut self, usage: ProcessUsage) {
+        let (unreported_errors, rejected_before) =
+            (self.unreported_errors, usage.rejected_connections);
+        *self = Stats { unreported_errors, rejected_before, ..Stats::default() };
+    }
+
     /// Measures the rates, if a second has passed since the last time.
     pub fn measure_rates(&mut self, now: Mono, usage: ProcessUsage) {
         let totals = [self.commands, usage.received_bytes, usage.sent_bytes];
@@ -52,6 +63,7 @@ impl Stats {
     pub fn count_errors(&mut self, output: &mut Output) {
         while let Some(code) = output.take_error() {
             self.errors += 1;
+            self.unreported_errors += 1;
             if self.error_codes.len() < ERROR_CODES_MAX || self.error_codes.contains_key(&code) {
                 *self.error_codes.entry(code).or_default() += 1;
             }
