@@ -112,6 +112,8 @@ impl Administration for Admin {
         Box::pin(async move {
             if table.name.name == sql_engine::digests::TABLE {
                 return digests::rows(session).await;
+            } else if table.name.name == sql_engine::index_use::VIEW {
+                return information_schema::unused_indexes::rows(session).await;
             } else if table.name.name.ends_with("_variables") {
                 sql_engine::binlog::gtids::load(session).await?;
             }

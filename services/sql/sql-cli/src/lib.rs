@@ -5,6 +5,7 @@ mod dump;
 pub mod extract;
 pub mod import;
 mod output;
+mod progress;
 mod reader;
 mod utf16;
 
@@ -16,7 +17,9 @@ use kit::cli::{Command, Remote, Response, escape};
 use output::cell;
 use reader::{Quoting, Reader, Statement};
 use serde_json::{Value, json};
+use sql_engine::attributes::{PROGRAM_HEADER, TAG_HEADER};
 use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufReader, IsTerminal, Seek, SeekFrom};
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -60,6 +63,8 @@ struct Shell<'a> {
     quoting: Quoting,
     /// Whether the session's transaction has writes.
     is_uncommitted: bool,
+    /// What tells its session from all others in the process list.
+    tag: String,
 }
 
 fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
@@ -73,7 +78,8 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
     let limit = matches.get_one::<Duration>("timeout").copied().filter(|_| is_limited);
     let (session, quoting, is_uncommitted) = Default::default();
     let database = database.into();
-    let mut shell = Shell { remote, json, limit, database, session, quoting, is_uncommitted };
+    let tag = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
+    let mut shell = Shell { remote, json, limit, database, session, quoting, is_uncommitted, tag };
     if let Some(statements) = statements {
         // These take as long as they need, since a timeout would end them halfway.
         if statements == "switchover" || statements == "promote" {
@@ -88,7 +94,9 @@ fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
             return shell.show(&answer.json()?);
         }
         let body = json!({"sql": statements, "database": shell.database});
+        let watch = progress::Watch::start(remote, &shell.tag, statements.as_bytes());
         let answer = shell.request("/v1/sql", "application/json", body.to_string().into())?;
+        drop(watch);
         return shell.show(&answer.json()?);
     }
     let result = if io::stdin().is_terminal() { shell.converse() } else { shell.run_script() };
@@ -196,12 +204,14 @@ impl Shell<'_> {
             (None, Some(database)) => format!("?database={}", escape(database)),
             (None, None) => String::new(),
         };
+        let _watch = progress::Watch::start(self.remote, &self.tag, &text);
         self.request(&format!("/v1/sql/bytes{query}"), "application/octet-stream", text)
     }
 
     /// Sends statements, and waits for their answer.
     fn request(&self, target: &str, content_type: &str, body: Vec<u8>) -> Result<Response, Failed> {
         let request = Request::post(target).header(header::CONTENT_TYPE, content_type);
+        let request = request.header(PROGRAM_HEADER, "underpin sql").header(TAG_HEADER, &self.tag);
         let request = request.body(body.into()).expect("the query is escaped");
         let Some(answer) = self.remote.session()?.send_and_wait(request, self.limit)? else {
             let what = "the statement was cancelled, because it took longer than --timeout";

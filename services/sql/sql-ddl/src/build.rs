@@ -163,7 +163,7 @@ async fn batch(
     let found = txn.get(&key, View::Newest).await.map_err(store_error)?;
     let found = found.map(|bytes| stored::decode::<Progress>(&bytes)).transpose()?;
     let done = found.filter(|done| done.next_index_id == table.next_index_id).unwrap_or_default();
-    op.session.process().set_state(format!("building index: {} rows done", done.rows));
+    op.show_progress("building index", table, done.rows);
     let rows = writer.read_rows(op.environment(txn), done.after.as_deref(), size, true).await?;
     let Some(last) = rows.last() else { return Ok(None) };
     for index in table.indexes.iter().filter(|index| index.state != IndexState::Public) {

@@ -194,6 +194,7 @@ fn pairs(
 
 /// The rows of a table in batches, each with a transaction of its own.
 pub struct Batches {
+    table: Arc<Table>,
     reader: TableWriter,
     state: &'static str,
     /// The index whose order the rows must have.
@@ -206,8 +207,16 @@ pub struct Batches {
 impl Batches {
     pub fn new(op: &mut Operation, table: &Arc<Table>, state: &'static str) -> Result<Batches> {
         let table = Arc::new(Table { foreign_keys: Vec::new(), ..Table::clone(table) });
-        let reader = TableWriter::new(table, op.session, op.cx)?;
-        Ok(Batches { reader, state, order: None, after: None, size: BATCH_ROWS_FIRST, count: 0 })
+        let reader = TableWriter::new(Arc::clone(&table), op.session, op.cx)?;
+        Ok(Batches {
+            table,
+            reader,
+            state,
+            order: None,
+            after: None,
+            size: BATCH_ROWS_FIRST,
+            count: 0,
+        })
     }
 
     pub async fn next(
@@ -215,7 +224,7 @@ impl Batches {
         op: &mut Operation<'_>,
     ) -> Result<Option<(Transaction, Vec<StoredRow>)>> {
         op.session.process().check()?;
-        op.session.process().set_state(format!("{}: {} rows done", self.state, self.count));
+        op.show_progress(self.state, &self.table, self.count);
         let txn = op.session.store().begin(Isolation::ReadCommitted);
         let (environment, after) = (op.environment(&txn), self.after.as_deref());
         let rows = match self.order.filter(|index| *index != IndexId::PRIMARY) {

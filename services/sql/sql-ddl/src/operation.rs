@@ -4,6 +4,7 @@
 use crate::view_columns;
 use sql_engine::binlog;
 use sql_engine::catalog::{Catalog, Edit, StoredTable, metadata_lock};
+use sql_engine::process::Progress;
 use sql_engine::session::Session;
 use sql_engine::session::lock_order::LockOrder;
 use sql_engine::session::replication::protection;
@@ -152,6 +153,15 @@ impl<'a> Operation<'a> {
         // The statement has succeeded, and the next one catches up if this fails.
         let _ = self.session.refresh().await;
         Ok(())
+    }
+
+    /// Shows how far a pass through a table has come. The total is the planner's estimate.
+    pub fn show_progress(&self, stage: &'static str, table: &Table, rows_done: u64) {
+        let stored = self.session.catalog().entry_of(table);
+        let known = stored.map(|it| self.session.engine().write_counts.rows(it, 0));
+        let rows_estimated = known.filter(|rows| *rows > 0).map(|rows| rows.max(rows_done));
+        let progress = Progress { stage: stage.into(), rows_done, rows_estimated };
+        self.session.process().set_progress(progress);
     }
 
     pub async fn new_table_id(&self) -> Result<TableId> {

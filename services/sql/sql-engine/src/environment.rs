@@ -11,7 +11,7 @@ use crate::session::Session;
 use crate::syntax::program::Kind;
 use crate::{binlog, topic_tables};
 use futures_util::future::BoxFuture;
-use sql_query::schema::{Statistics, Table, TableId, TableName};
+use sql_query::schema::{IndexId, Statistics, Table, TableId, TableName};
 use sql_query::{Privilege, Relation, Settings, StoredFunction, VariableScope};
 use sql_store::Transaction;
 use sql_types::{Result, Type, Value};
@@ -120,6 +120,13 @@ impl sql_query::Session for Session {
 
     fn count_table_scan(&mut self) {
         self.work.scans_table = true;
+    }
+
+    fn count_index_read(&mut self, table: TableId, index: IndexId) {
+        if self.work.last_index.replace((table, index)) != Some((table, index)) {
+            let engine = self.engine();
+            engine.index_use.note((table, index), || engine.catalog.current());
+        }
     }
 
     fn rebuild_of(&self, table: &Table) -> Option<TableId> {
@@ -273,7 +280,9 @@ pub fn check_privilege(
                 .and_then(|it| it.owner(&access::EXECUTE));
             return user.require_routine(&access::EXECUTE, (Kind::Function.name(), table), owner);
         }
-        _ if is_system => return Ok(()),
+        _ if is_system || system_tables::is_about_sessions(session.catalog(), table) => {
+            return Ok(());
+        }
         Privilege::LockRows => return user.require_locking_read(table),
         Privilege::SelectOrUpdate if user.may(&access::UPDATE, table) => return Ok(()),
         Privilege::SelectOrDelete if user.may(&access::DELETE, table) => return Ok(()),

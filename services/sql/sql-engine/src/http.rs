@@ -8,6 +8,7 @@
 //! statement is interrupted, and the later ones do not begin.
 
 use crate::access::Access;
+use crate::attributes::{Attributes, PROGRAM_HEADER, PROGRAM_NAME, SESSION_TAG, TAG_HEADER};
 use crate::engine::Engine;
 use crate::results::Collected;
 use crate::session::Session;
@@ -42,7 +43,11 @@ const COPIES_OF_ROWS: usize = 4;
 const RESULT_BYTES: usize = 1 << 10;
 
 /// Who has sent a request, and over which connection.
-type Visitor = (Caller, Connection);
+struct Visitor {
+    caller: Caller,
+    connection: Connection,
+    attributes: Attributes,
+}
 
 #[derive(Clone)]
 struct Api {
@@ -159,7 +164,7 @@ async fn run(api: Api, visitor: Visitor, place: Place, sql: Statements, keep: bo
 
 async fn slow(State(api): State<Api>, head: Parts) -> Result<Json<Value>, Denied> {
     let context = &api.engine.context;
-    let (caller, connection) = api.log_in(&head).await?;
+    let Visitor { caller, connection, .. } = api.log_in(&head).await?;
     api.admit(&caller, &connection).map_err(|_| Denied::Login)?;
     let access = Access::new(Arc::clone(&api.engine.users), Some(caller.clone()), String::new());
     if !access.may_on_server(&access::PROCESS) {
@@ -174,7 +179,13 @@ impl Api {
     async fn log_in(&self, head: &Parts) -> Result<Visitor, Denied> {
         let caller = self.engine.context.login_request(&head.headers, &head.extensions).await?;
         let connection = head.extensions.get::<Connection>().ok_or(Denied::Login)?;
-        Ok((caller, connection.clone()))
+        let mut attributes = Attributes::default();
+        for (name, header) in [(PROGRAM_NAME, PROGRAM_HEADER), (SESSION_TAG, TAG_HEADER)] {
+            if let Some(value) = head.headers.get(header) {
+                attributes.add(name.as_bytes(), value.as_bytes());
+            }
+        }
+        Ok(Visitor { caller, connection: connection.clone(), attributes })
     }
 
     /// An account's host and options hold here as they do on MySQL's ports.
@@ -189,7 +200,7 @@ impl Api {
 
     async fn answer(
         &self,
-        (caller, connection): Visitor,
+        Visitor { caller, connection, attributes }: Visitor,
         origin: Origin,
         place: Place,
         sql: Statements,
@@ -199,6 +210,7 @@ impl Api {
         let client = connection.client;
         let mut session = self.session(caller, client.clone(), place.session.as_deref()).await?;
         session.move_to(client);
+        session.process().set_attributes(attributes);
         origin.line.show_session(&session.memory().account);
         let process = Arc::clone(session.process());
         let kill = async {

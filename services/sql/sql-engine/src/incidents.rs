@@ -1,16 +1,20 @@
-//! The slow statements and the deadlocks of all nodes. Each node remembers those of its own sessions.
+//! The slow statements and the deadlocks of all nodes. Each node remembers those of its own
+//! sessions, also over a restart.
 
 use crate::process::{ProcessRow, Processes};
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use handle::locked;
 use handle::peers::Peers;
+use kit::saved::Saved;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use sql_store::Store;
 use sql_types::DateTime;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::fmt::Write;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -27,12 +31,14 @@ const REST_FACTOR: u32 = 10;
 pub struct Incidents {
     peers: Peers,
     own: Mutex<Lists>,
+    /// How often those have changed.
+    version: AtomicU64,
     /// No deadlock is examined before this time.
     rests_until: Mutex<Duration>,
 }
 
 /// The newest come first.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Lists {
     pub statements: VecDeque<SlowStatement>,
     pub deadlocks: VecDeque<Deadlock>,
@@ -41,18 +47,21 @@ pub struct Lists {
 }
 
 /// A statement that took longer than `long_query_time`.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SlowStatement {
     pub node: u64,
     pub started_ms: i64,
     pub duration_ms: u64,
     pub user: String,
+    /// The client's address, and the `program_name` that it has sent.
+    pub client: Option<String>,
+    pub program: Option<String>,
     pub database: Option<String>,
     pub rows_examined: u64,
     pub text: String,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Deadlock {
     time_ms: i64,
     /// The session that was rolled back.
@@ -61,7 +70,7 @@ pub struct Deadlock {
     waiters: Vec<Party>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Party {
     id: u32,
     user: String,
@@ -71,8 +80,9 @@ struct Party {
 
 impl Incidents {
     pub fn start(peers: &Peers, store: &Store, processes: &Arc<Processes>) -> Arc<Incidents> {
-        let (peers, (own, rests_until)) = (peers.named("sql-incidents"), Default::default());
-        let incidents = Arc::new(Incidents { peers, own, rests_until });
+        let (peers, (own, version, rests_until)) =
+            (peers.named("sql-incidents"), Default::default());
+        let incidents = Arc::new(Incidents { peers, own, version, rests_until });
         let weak = Arc::downgrade(&incidents);
         incidents.peers.serve(move |_, _| {
             std::future::ready(weak.upgrade().map(|it| it.encode()).unwrap_or_default())
@@ -93,6 +103,7 @@ impl Incidents {
         let mut own = locked(&self.own);
         own.statements.truncate(SLOW_MAX - 1);
         own.statements.push_front(statement);
+        self.version.fetch_add(1, Relaxed);
     }
 
     /// The newest of all nodes.
@@ -123,7 +134,7 @@ impl Incidents {
     }
 
     fn encode(&self) -> Bytes {
-        serde_json::to_vec(&*locked(&self.own)).unwrap_or_default().into()
+        self.save().to_string().into()
     }
 
     /// The victim still has its locks, so the others of its cycle still wait in their statements.
@@ -154,7 +165,26 @@ impl Incidents {
             let mut own = locked(&self.own);
             own.deadlocks.truncate(DEADLOCKS_MAX - 1);
             own.deadlocks.push_front(deadlock);
+            self.version.fetch_add(1, Relaxed);
         }
+    }
+}
+
+impl Saved for Incidents {
+    const FILE: &'static str = "slow.json";
+
+    fn version(&self) -> u64 {
+        self.version.load(Relaxed)
+    }
+
+    fn save(&self) -> Value {
+        // A statement that ends waits for the copy at most, and not for the encoding.
+        let own = locked(&self.own).clone();
+        serde_json::to_value(own).unwrap_or_default()
+    }
+
+    fn restore(&self, saved: Value) {
+        *locked(&self.own) = serde_json::from_value(saved).unwrap_or_default();
     }
 }
 

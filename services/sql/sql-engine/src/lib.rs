@@ -27,12 +27,14 @@
 //! | `commands` | counts statements by their kind |
 //! | `statistics` | counts a node's statements |
 //! | `redaction` | keeps passwords out of the process list and the slow statements |
+//! | `attributes` | holds what a client says about itself |
 //! | `process` | lists and kills sessions |
 //! | `incidents` | lists the cluster's slow statements and deadlocks |
 //! | `purge` | asks all nodes to free the space of deleted rows |
 //! | `digests` | sums up the cluster's statements by their shape |
 //! | `syntax` | parses the statements that are not queries |
 //! | `catalog` | stores definitions, and caches them on each node |
+//! | `index_use` | notes which indexes the cluster's statements have read |
 //! | `schema` | has the system tables, and reads the expressions in definitions |
 //! | `scratch` | removes the data of temporary tables and abandoned copies |
 //! | `results` | receives rows and warnings |
@@ -56,6 +58,7 @@
 
 #[expect(missing_docs, reason = "each permission carries its description")]
 pub mod access;
+pub mod attributes;
 pub mod binlog;
 pub mod builtins;
 pub mod catalog;
@@ -68,6 +71,7 @@ pub mod execution;
 mod forward;
 pub mod http;
 mod incidents;
+pub mod index_use;
 pub mod listing;
 mod load;
 mod planned;

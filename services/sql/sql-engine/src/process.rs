@@ -2,6 +2,7 @@
 //!
 //! A connection's id holds its node's number, so any node can kill any connection.
 
+use crate::attributes::Attributes;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::locked;
@@ -72,6 +73,20 @@ pub struct ProcessRow {
     pub text: Option<String>,
     pub transaction: TransactionRow,
     pub replica: Option<ReplicaRow>,
+    #[serde(default)]
+    pub attributes: Attributes,
+    pub progress: Option<Progress>,
+}
+
+/// How far a statement has come in a pass through a table.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Progress {
+    /// What the pass does, such as `building index`.
+    pub stage: Cow<'static, str>,
+    /// How many rows it has handled.
+    pub rows_done: u64,
+    /// About how many there are in all, and no fewer than are done, if the table has statistics.
+    pub rows_estimated: Option<u64>,
 }
 
 /// What a replica has said about itself.
@@ -121,6 +136,7 @@ impl Process {
         activity.since = Instant::now();
         activity.deadline = None;
         activity.row.state = if text.is_some() { "executing" } else { "" }.into();
+        activity.row.progress = None;
         activity.row.text = text.map(shortened);
         if activity.row.database.as_deref() != database {
             activity.row.database = database.map(str::to_owned);
@@ -133,7 +149,25 @@ impl Process {
 
     /// Sets what the process list shows as its state.
     pub fn set_state(&self, state: impl Into<Cow<'static, str>>) {
-        locked(&self.activity).row.state = state.into();
+        let row = &mut locked(&self.activity).row;
+        (row.state, row.progress) = (state.into(), None);
+    }
+
+    /// Sets a state that says how far the statement has come.
+    pub fn set_progress(&self, progress: Progress) {
+        let Progress { stage, rows_done, rows_estimated } = &progress;
+        let total = rows_estimated.map(|rows| format!(" of about {rows}")).unwrap_or_default();
+        let state = format!("{stage}: {rows_done} rows done{total}");
+        let row = &mut locked(&self.activity).row;
+        (row.state, row.progress) = (state.into(), Some(progress));
+    }
+
+    pub(crate) fn attributes(&self) -> Attributes {
+        locked(&self.activity).row.attributes.clone()
+    }
+
+    pub(crate) fn set_attributes(&self, attributes: Attributes) {
+        locked(&self.activity).row.attributes = attributes;
     }
 
     /// Notes the transaction in which the running statement uses tables.

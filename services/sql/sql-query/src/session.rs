@@ -7,7 +7,7 @@ use sql_store::Transaction;
 use sql_types::{Context, Error, Type, Value};
 
 use crate::programs::{Programs, StoredFunction};
-use crate::schema::{Statistics, Table, TableId, TableName, View};
+use crate::schema::{IndexId, Statistics, Table, TableId, TableName, View};
 use crate::settings::Settings;
 
 /// The surroundings of one statement.
@@ -128,6 +128,10 @@ pub trait Session: Send {
 
     /// Is called when a statement begins to read a table that no index narrows or orders.
     fn count_table_scan(&mut self) {}
+
+    /// Is called when a statement begins to find rows through a secondary index. An index that only
+    /// the planner, EXPLAIN or the check of a constraint has looked at does not count.
+    fn count_index_read(&mut self, _table: TableId, _index: IndexId) {}
 
     /// Receives each change of a row in statement order, if `Settings::report_changes` is set.
     /// The effects of cascading foreign keys are left out, as in MySQL's binlog. A failure or

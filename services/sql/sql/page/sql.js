@@ -216,13 +216,14 @@ function killer(what, id, then) {
 }
 
 async function sessions(again) {
-  const [found, warnings] = await select(`SELECT ID, USER, HOST, DB, COMMAND, TIME, STATE, INFO FROM information_schema.PROCESSLIST
+  const [found, warnings] = await select(`SELECT ID, USER, HOST, DB, COMMAND, TIME, STATE, INFO, ATTR_VALUE FROM information_schema.PROCESSLIST
+    LEFT JOIN performance_schema.session_connect_attrs ON PROCESSLIST_ID = ID AND ATTR_NAME = 'program_name'
     WHERE ID <> CONNECTION_ID() ORDER BY COMMAND = 'Sleep', TIME DESC`);
   const row = (it) => [
-    it.ID, line(it.USER), it.HOST, it.DB && line(it.DB), it.STATE || it.COMMAND, `${it.TIME} s`, { data: it.INFO ?? "" },
+    it.ID, line(it.USER), it.HOST, it.ATTR_VALUE && line(it.ATTR_VALUE), it.DB && line(it.DB), it.STATE || it.COMMAND, `${it.TIME} s`, { data: it.INFO ?? "" },
     h("div", { class: "row" }, it.INFO !== null && killer("QUERY", it.ID, again), killer("CONNECTION", it.ID, again)),
   ];
-  return [warnings, listing(["session", "user", "client", "database", "state", "for", "statement", ""], found,
+  return [warnings, listing(["session", "user", "client", "program", "database", "state", "for", "statement", ""], found,
     { noun: "session", text: (it) => Object.values(it).join(" "), row })];
 }
 

@@ -121,6 +121,7 @@ fn start(context: &Context) -> Result<Started, String> {
         ..Default::default()
     };
     let engine = Engine::start(context, Store::start_with(context, options), &sql_admin::Admin);
+    kit::saved::keep(context, Arc::clone(&engine.incidents));
     sql_query::serve_fragments(&engine.store, context.resources().clone(), MYSQL.name);
     crate::replication::start(&engine);
     sql_admin::start(&engine);

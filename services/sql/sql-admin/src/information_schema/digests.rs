@@ -1,5 +1,6 @@
 //! `performance_schema.events_statements_summary_by_digest`.
 
+use super::missing_node;
 use kit::resources::memory;
 use sql_engine::access;
 use sql_engine::digests::{Sums, TABLE};
@@ -8,7 +9,7 @@ use sql_engine::schema::system_tables::{PERFORMANCE_SCHEMA, monitoring_table};
 use sql_engine::session::Session;
 use sql_engine::syntax::cursor::Name;
 use sql_query::schema::TableName;
-use sql_types::{Context, DateTime, Error, Level, Result, Value};
+use sql_types::{Context, DateTime, Level, Result, Value};
 
 /// About what one row takes.
 const ROW_BYTES: usize = 4 << 10;
@@ -17,7 +18,7 @@ const ROW_BYTES: usize = 4 << 10;
 pub async fn rows(session: &mut Session) -> Result<Vec<Row>> {
     let (mut all, missing) = session.engine().digests.read().await;
     memory::hold(all.len() * ROW_BYTES).await?;
-    let warnings = missing.into_iter().map(|node| warning(node, "its statements are missing"));
+    let warnings = missing.into_iter().map(|node| missing_node(node, "its statements are missing"));
     session.warn_at_end(warnings.collect());
     all.sort_by_key(|sums| std::cmp::Reverse(sums.total_nanos));
     Ok(all.into_iter().map(row).collect())
@@ -35,17 +36,13 @@ pub async fn truncate(session: &mut Session, cx: &Context) -> Result<()> {
     session.access().require(&access::DROP, &own_name())?;
     session.transactions.commit().await?;
     for node in session.engine().digests.clear().await {
-        cx.record(Level::Warning, warning(node, "it may have kept its statements"));
+        cx.record(Level::Warning, missing_node(node, "it may have kept its statements"));
     }
     Ok(())
 }
 
 fn own_name() -> TableName {
     TableName { database: PERFORMANCE_SCHEMA.into(), name: TABLE.into() }
-}
-
-fn warning(node: u64, result: &str) -> Error {
-    Error::new(1105, format!("Node {node} does not answer, so {result}"))
 }
 
 /// The columns for what is not measured are 0.

@@ -14,15 +14,17 @@ pub mod programs;
 pub mod server;
 pub mod statistics;
 pub mod status;
+pub mod unused_indexes;
 
 use privileges::Level;
+use server::Whose;
 use sql_engine::access::INFORMATION_SCHEMA;
 use sql_engine::catalog::{Catalog, Object, StoredTable};
 use sql_engine::listing::{Row, row};
 use sql_engine::schema::system_tables::{MYSQL, has_topic_tables, names};
 use sql_engine::session::Session;
 use sql_query::schema::Table;
-use sql_types::{Collation, Result, Value};
+use sql_types::{Collation, Error, Result, Value};
 
 /// The rows of a table. `equal` names columns that the query compares with constants.
 pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) -> Result<Vec<Row>> {
@@ -78,6 +80,9 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
         "EVENTS" => programs::events(session, &catalog).await?,
         "PROCESSLIST" => server::processes(session).await,
         "threads" => server::threads(session).await,
+        "session_connect_attrs" => server::attributes(session, Whose::Visible).await,
+        "session_account_connect_attrs" => server::attributes(session, Whose::Own).await,
+        "events_stages_current" => server::stages(session).await,
         "INNODB_TRX" => locks::transactions(session, &catalog).await?,
         "data_locks" => locks::data_locks(session, &catalog).await?,
         "data_lock_waits" => locks::data_lock_waits(session, &catalog).await?,
@@ -100,6 +105,11 @@ pub async fn rows(session: &Session, table: &Table, equal: &[(usize, Value)]) ->
     }
     rows.iter_mut().for_each(|row| row.truncate(table.columns.len()));
     Ok(rows)
+}
+
+/// The warning that a node's part is missing, with what follows from that.
+fn missing_node(node: u64, result: &str) -> Error {
+    Error::new(1105, format!("Node {node} does not answer, so {result}"))
 }
 
 /// The tables and views that a user sees, in all databases or in one.

@@ -2,21 +2,34 @@
 
 use sql_engine::access;
 use sql_engine::listing::{Row, row};
-use sql_engine::process::BINLOG_DUMP;
+use sql_engine::process::{BINLOG_DUMP, ProcessRow, Progress};
 use sql_engine::session::Session;
 use sql_types::{Charset, Collation, Value};
 
 const NULL: Value = Value::Null;
 
-/// The sessions of the whole cluster. Without the permission `process`, only the user's own.
-pub async fn processes(session: &Session) -> Vec<Row> {
-    let owner =
-        session.access().caller().filter(|_| !session.access().may_on_server(&access::PROCESS));
+/// Which of the cluster's sessions a table lists.
+#[derive(PartialEq)]
+pub enum Whose {
+    /// Those of the user who asks.
+    Own,
+    /// With the permission `process` all, and otherwise the user's own.
+    Visible,
+}
+
+async fn sessions(session: &Session, whose: Whose) -> Vec<ProcessRow> {
+    let sees_all = whose == Whose::Visible && session.access().may_on_server(&access::PROCESS);
+    let owner = session.access().caller().filter(|_| !sees_all);
     let mut rows = session.engine().processes.list(owner.map(|caller| &caller.user[..])).await;
     if session.access().is_deleted() {
         rows.retain(|row| row.id == session.process().id);
     }
-    let row = |it: sql_engine::process::ProcessRow| {
+    rows
+}
+
+/// The process list.
+pub async fn processes(session: &Session) -> Vec<Row> {
+    let row = |it: ProcessRow| {
         let command = match it.text.as_deref() {
             Some(BINLOG_DUMP) => BINLOG_DUMP,
             Some(_) => "Query",
@@ -25,7 +38,26 @@ pub async fn processes(session: &Session) -> Vec<Row> {
         let id = u64::from(it.id);
         row![id, it.user, it.host, it.database, command, it.seconds as i64, &*it.state, it.text]
     };
-    rows.into_iter().map(row).collect()
+    sessions(session, Whose::Visible).await.into_iter().map(row).collect()
+}
+
+/// What the sessions' clients have said about themselves.
+pub async fn attributes(session: &Session, whose: Whose) -> Vec<Row> {
+    let rows = |ProcessRow { id, attributes, .. }| {
+        let numbered = (0_i64..).zip(attributes.0);
+        numbered.map(move |(position, (name, value))| row![u64::from(id), name, value, position])
+    };
+    sessions(session, whose).await.into_iter().flat_map(rows).collect()
+}
+
+/// The statements that are passing through a table. Their work is counted in rows.
+pub async fn stages(session: &Session) -> Vec<Row> {
+    let row = |process: ProcessRow| {
+        let Progress { stage, rows_done, rows_estimated } = process.progress?;
+        let event = row![u64::from(process.id), 0_u64, NULL, format!("stage/sql/{stage}")];
+        Some([event, vec![NULL; 4], row![rows_done, rows_estimated, NULL, NULL]].concat())
+    };
+    sessions(session, Whose::Visible).await.into_iter().filter_map(row).collect()
 }
 
 /// The same sessions as threads, each of which has the id of its connection.

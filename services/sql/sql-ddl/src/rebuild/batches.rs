@@ -186,9 +186,7 @@ impl<'a> Worker<'a> {
         let (last, count, rows) = match source {
             Source::Table if progress.has_read_table => return Ok(None),
             Source::Table => {
-                op.session
-                    .process()
-                    .set_state(format!("altering table: {} rows done", progress.rows));
+                op.show_progress("altering table", self.old, progress.rows);
                 let after = progress.after.as_deref();
                 let rows = self.reader.read_rows(op.environment(txn), after, self.size, false);
                 let rows = rows.await?;

@@ -10,6 +10,7 @@ use crate::Administration;
 use crate::catalog::{Cache, Catalog};
 use crate::digests::Digests;
 use crate::incidents::Incidents;
+use crate::index_use::IndexUse;
 use crate::process::Processes;
 use crate::scratch::Scratch;
 use crate::settings::MYSQL;
@@ -56,6 +57,7 @@ pub struct Engine {
     pub statistics: Statistics,
     pub incidents: Arc<Incidents>,
     pub digests: Arc<Digests>,
+    pub index_use: Arc<IndexUse>,
     /// The memory that the sessions may still take for the statements that they were sent as text.
     pub template_room: AtomicUsize,
     /// The named locks of the schema changes and repairs that this node is ready to take over.
@@ -94,6 +96,7 @@ impl Engine {
             processes,
             statistics: Statistics::new(context.metrics()),
             digests: Digests::start(&context.peers()),
+            index_use: IndexUse::start(&context.peers()),
             template_room: (context.resources().usage().budget_bytes / TEMPLATE_PARTS).into(),
             watched: Mutex::default(),
             port: OnceCell::new(),

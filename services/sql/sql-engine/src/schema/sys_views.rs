@@ -60,10 +60,17 @@ const SESSIONS: &str = "thd_id = THREAD_ID; conn_id = PROCESSLIST_ID; \
     current_statement = PROCESSLIST_INFO; execution_engine = EXECUTION_ENGINE; \
     statement_latency = \
         FORMAT_PICO_TIME(IF(PROCESSLIST_INFO IS NULL, NULL, PROCESSLIST_TIME * 1000000000000.)); \
-    progress; lock_latency; cpu_latency; rows_examined; rows_sent; rows_affected; tmp_tables; \
+    progress = percent; lock_latency; cpu_latency; rows_examined; rows_sent; rows_affected; tmp_tables; \
     tmp_disk_tables; full_scan; last_statement; last_statement_latency; current_memory; last_wait; \
-    last_wait_latency; source; trx_latency; trx_state; trx_autocommit; pid; program_name";
-const OF_SESSIONS: &str = "FROM performance_schema.threads ORDER BY PROCESSLIST_TIME DESC";
+    last_wait_latency; source; trx_latency; trx_state; trx_autocommit; pid = process; \
+    program_name = program";
+const OF_SESSIONS: &str = "FROM performance_schema.threads \
+    LEFT JOIN (SELECT THREAD_ID id, ROUND(100 * WORK_COMPLETED / NULLIF(WORK_ESTIMATED, 0), 2) percent \
+      FROM performance_schema.events_stages_current) stages ON stages.id = THREAD_ID \
+    LEFT JOIN (SELECT PROCESSLIST_ID id, MAX(IF(ATTR_NAME = '_pid', ATTR_VALUE, NULL)) process, \
+        MAX(IF(ATTR_NAME = 'program_name', ATTR_VALUE, NULL)) program \
+      FROM performance_schema.session_connect_attrs GROUP BY id) clients ON clients.id = THREAD_ID \
+    ORDER BY PROCESSLIST_TIME DESC";
 
 /// Each view's name, its columns, and the rest of its query.
 const DEFINITIONS: &[(&str, &str, &str)] = &[

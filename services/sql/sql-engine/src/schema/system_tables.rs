@@ -40,6 +40,14 @@ pub fn monitoring_table(catalog: &Catalog, name: &TableName) -> Option<Arc<Table
     found.filter(|_| !catalog.objects.contains_key(name)).cloned()
 }
 
+/// Whether a table only adds to the process list. Like that list it needs no privilege, and shows
+/// the sessions of other users to those with PROCESS.
+pub fn is_about_sessions(catalog: &Catalog, name: &TableName) -> bool {
+    name.database == PERFORMANCE_SCHEMA
+        && (name.name == "events_stages_current" || name.name.ends_with("_connect_attrs"))
+        && monitoring_table(catalog, name).is_some()
+}
+
 /// An object of the catalog or a view of `sys`, or the error that MySQL gives for a missing one.
 pub fn object<'a>(catalog: &'a Catalog, name: &TableName) -> Result<&'a Object> {
     match catalog.object(name) {
@@ -283,6 +291,8 @@ const LAYOUTS: &[(&str, &str)] = &[
     ),
 ];
 
+const CONNECT_ATTRS: &str = "PROCESSLIST_ID:uint ATTR_NAME ATTR_VALUE ORDINAL_POSITION:int";
+
 const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
     (
         MYSQL,
@@ -331,6 +341,8 @@ const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
     ),
     (PERFORMANCE_SCHEMA, "global_status", "VARIABLE_NAME VARIABLE_VALUE"),
     (PERFORMANCE_SCHEMA, "global_variables", "VARIABLE_NAME VARIABLE_VALUE"),
+    (PERFORMANCE_SCHEMA, "session_account_connect_attrs", CONNECT_ATTRS),
+    (PERFORMANCE_SCHEMA, "session_connect_attrs", CONNECT_ATTRS),
     (PERFORMANCE_SCHEMA, "session_status", "VARIABLE_NAME VARIABLE_VALUE"),
     (PERFORMANCE_SCHEMA, "session_variables", "VARIABLE_NAME VARIABLE_VALUE"),
     (
@@ -347,6 +359,13 @@ const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
         "ENGINE ENGINE_LOCK_ID ENGINE_TRANSACTION_ID:uint THREAD_ID:uint EVENT_ID:uint \
          OBJECT_SCHEMA:name OBJECT_NAME:name PARTITION_NAME SUBPARTITION_NAME INDEX_NAME \
          OBJECT_INSTANCE_BEGIN:uint LOCK_TYPE LOCK_MODE LOCK_STATUS LOCK_DATA:text",
+    ),
+    (
+        PERFORMANCE_SCHEMA,
+        "events_stages_current",
+        "THREAD_ID:uint EVENT_ID:uint END_EVENT_ID:uint EVENT_NAME SOURCE TIMER_START:uint \
+         TIMER_END:uint TIMER_WAIT:uint WORK_COMPLETED:uint WORK_ESTIMATED:uint \
+         NESTING_EVENT_ID:uint NESTING_EVENT_TYPE",
     ),
     (
         PERFORMANCE_SCHEMA,
@@ -391,4 +410,5 @@ const MONITORING_LAYOUTS: &[(&str, &str, &str)] = &[
          blocking_trx_rows_locked:uint blocking_trx_rows_modified:uint sql_kill_blocking_query \
          sql_kill_blocking_connection",
     ),
+    (SYS, crate::index_use::VIEW, "object_schema:name object_name:name index_name"),
 ];

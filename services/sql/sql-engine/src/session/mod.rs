@@ -228,6 +228,7 @@ impl Session {
         )
         .await?;
         next.access.set_roles(self.access.roles().clone());
+        next.process.set_attributes(self.process.attributes());
         if self.plans.templates.is_some() {
             next.keep_templates();
         }
@@ -312,6 +313,8 @@ impl Session {
                 started_ms: cx.now_micros / 1000,
                 duration_ms: took.as_millis() as u64,
                 user: self.access.user().to_owned(),
+                client: self.access.caller().map(|caller| caller.address.to_string()),
+                program: self.process.attributes().program().map(str::to_owned),
                 database: self.database.clone(),
                 rows_examined,
                 text: redaction::without_passwords(process::shortened(text)),

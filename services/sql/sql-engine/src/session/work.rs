@@ -1,6 +1,7 @@
 //! What a session counts while a statement runs.
 
 use crate::digests::Shape;
+use crate::index_use::IndexKey;
 use sql_query::schema::Table;
 use sql_types::Error;
 use std::sync::Arc;
@@ -12,6 +13,8 @@ pub struct Work {
     pub shape: Option<Arc<Shape>>,
     pub rows_sent: u64,
     pub scans_table: bool,
+    /// The index whose use was noted last. A join reads the same one for each of its rows.
+    pub last_index: Option<IndexKey>,
     /// Warnings from places that do not have the statement's context.
     pub warnings: Vec<Error>,
 }

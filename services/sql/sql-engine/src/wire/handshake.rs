@@ -1,6 +1,7 @@
 //! The packets with which a connection begins.
 
 use super::fields::{Malformed, Reader, put_terminated};
+use crate::attributes::Attributes;
 use crate::settings::VERSION;
 use bytes::{BufMut, Bytes};
 
@@ -99,8 +100,7 @@ pub struct Login {
     pub database: Bytes,
     pub collation_id: u16,
     pub plugin: Bytes,
-    /// The attribute `program_name`, or empty.
-    pub program: Bytes,
+    pub attributes: Attributes,
 }
 
 /// What a client answers to the greeting.
@@ -133,8 +133,8 @@ impl Response {
         let mut optional = |flag| if asked.has(flag) { fields.terminated() } else { Bytes::new() };
         let database = optional(Capabilities::CONNECT_WITH_DB);
         let plugin = optional(Capabilities::PLUGIN_AUTH);
-        let program = program_name(fields).unwrap_or_default();
-        let login = Login { user, proof, database, collation_id, plugin, program };
+        let attributes = attributes(fields);
+        let login = Login { user, proof, database, collation_id, plugin, attributes };
         Ok(Response::Login(Capabilities(asked.0 & Capabilities::SERVER), login))
     }
 }
@@ -147,20 +147,17 @@ impl Login {
         let database = fields.terminated();
         let collation_id = if fields.is_empty() { 0 } else { fields.u16()? };
         let plugin = fields.terminated();
-        let program = program_name(fields).unwrap_or_default();
-        Ok(Login { user, proof, database, collation_id, plugin, program })
+        Ok(Login { user, proof, database, collation_id, plugin, attributes: attributes(fields) })
     }
 }
 
-/// Searches the attributes with which a login ends. They are optional, so a failure is no error.
-fn program_name(mut fields: Reader) -> Result<Bytes, Malformed> {
-    let mut attributes = Reader(fields.string()?);
-    loop {
-        let (name, value) = (attributes.string()?, attributes.string()?);
-        if name == "program_name" {
-            return Ok(value);
-        }
+/// Reads the attributes with which a login ends. They are optional, so a failure is no error.
+fn attributes(mut fields: Reader) -> Attributes {
+    let (mut sent, mut all) = (Reader(fields.string().unwrap_or_default()), Attributes::default());
+    while let (Ok(name), Ok(value)) = (sent.string(), sent.string()) {
+        all.add(&name, &value);
     }
+    all
 }
 
 fn short_proof(fields: &mut Reader, agreed: Capabilities) -> Result<Bytes, Malformed> {

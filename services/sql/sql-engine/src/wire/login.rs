@@ -100,7 +100,9 @@ pub async fn open_session(
     peer.client.keep_over_limit();
     session.variables.settings.found_rows = agreed.has(Capabilities::FOUND_ROWS);
     session.keep_templates();
-    session.binlog.client_program = login.program.clone();
+    session.binlog.client_program =
+        login.attributes.program().unwrap_or_default().to_owned().into();
+    session.process().set_attributes(login.attributes.clone());
     session.variables.set_names(client_collation(login.collation_id)?);
     if !login.database.is_empty() {
         session.use_database(&session.variables.decode_name(&login.database)).await?;

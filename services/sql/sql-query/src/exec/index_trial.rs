@@ -17,7 +17,7 @@ use sql_store::{Direction, KeyRange, View};
 use sql_types::{Result, work};
 
 use super::found::Found;
-use super::ranges::{optional_scan_spans, optional_spans};
+use super::ranges::{count_index_reads, optional_scan_spans, optional_spans};
 use super::run::Run;
 use super::span::{KEYS_PER_REQUEST, RANGES_AT_ONCE, Span};
 use crate::errors::store_error;
@@ -190,6 +190,7 @@ impl Trial {
             if reader.read_up_to(allowed, scan, run).await? {
                 let (keys, mut charge) = (reader.keys.take(), std::mem::take(&mut reader.charge));
                 (self.is_over, self.readers) = (true, Vec::new());
+                count_index_reads(scan, probes, run);
                 let rest = in_order(keys.unwrap_or_default(), from, &mut charge, scan, run).await?;
                 self.charge = Some(charge);
                 return Ok(Some(rest));
@@ -269,6 +270,7 @@ pub(super) async fn intersection(scan: &Scan, run: &mut Run<'_>) -> Result<Optio
     let Some(spans) = optional_spans(&scan.layout, probes, run).await else { return Ok(None) };
     let mut reader = Reader::new(spans, View::Snapshot, true);
     let is_complete = reader.read_up_to(*most, scan, run).await?;
+    count_index_reads(scan, probes, run);
     run.rows_examined += reader.entries as u64;
     let keys = reader.keys.filter(|_| is_complete);
     Ok(keys.map(|keys| Intersection { keys: keys.into_iter().collect(), _charge: reader.charge }))
@@ -276,7 +278,7 @@ pub(super) async fn intersection(scan: &Scan, run: &mut Run<'_>) -> Result<Optio
 
 /// An alternative that has far fewer entries than the planned spans.
 pub(super) struct Winner<'p> {
-    probes: &'p [Probe],
+    pub probes: &'p [Probe],
     entries: usize,
     pub spans: Vec<Span>,
 }

@@ -56,6 +56,7 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
     if scan.probes.iter().any(|it| it.index == PRIMARY && !it.is_restricted() && !scan.saves_sort) {
         run.session.count_table_scan();
     }
+    count_index_reads(scan, &scan.probes, run);
     let mut spans = spans_of(&scan.layout, &scan.probes, run).await?;
     if !scan.options.narrowings.is_empty() {
         spans = Box::pin(narrowed(scan, spans, |_| true, run)).await;
@@ -66,6 +67,13 @@ pub(super) async fn spans(scan: &Scan, run: &mut Run<'_>) -> Result<Vec<Span>> {
         return Box::pin(within_own_groups(scan, spans, run)).await;
     }
     Ok(spans)
+}
+
+/// Tells the session that a scan finds its rows by these probes.
+pub(super) fn count_index_reads(scan: &Scan, probes: &[Probe], run: &mut Run<'_>) {
+    for probe in probes.iter().filter(|probe| probe.index != PRIMARY) {
+        run.session.count_index_read(scan.layout.table.id, scan.layout.indexes[probe.index].id);
+    }
 }
 
 /// Returns the key of a scan that looks up one row by a literal or a parameter for each part of its

@@ -29,7 +29,7 @@ use super::index_trial::{self, Intersection, Rest, Trial, row_span};
 use super::locking::Locking;
 use super::loose::LooseScan;
 use super::outdated_offsets::warn_of_outdated;
-use super::ranges::{only_key, spans};
+use super::ranges::{count_index_reads, only_key, spans};
 use super::read_committed::RangeWalk;
 use super::run::{ROW_WORK, Run};
 use super::span::KEYS_PER_REQUEST;
@@ -114,6 +114,7 @@ impl<'p> ScanCursor<'p> {
             && let Some(winner) =
                 Box::pin(index_trial::settle(scan, &spans, self.reader.wanted, run)).await?
         {
+            count_index_reads(scan, winner.probes, run);
             spans = winner.spans;
         }
         let has_several = spans.first().zip(spans.last()).is_some_and(|(a, b)| a.index != b.index);

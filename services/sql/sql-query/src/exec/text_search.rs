@@ -83,6 +83,7 @@ impl Run<'_> {
         if let Some(known) = known.find(|it| view.is_none() || it.is_newest == is_newest) {
             return Ok(known.clone());
         }
+        self.session.count_index_read(of.index.table, of.index.id);
         let text = String::from_utf8_lossy(&key.3);
         let search = Arc::new(Box::pin(Search::run(of, &text, is_newest, self)).await?);
         self.searches.0.entry(key).or_default().push(search.clone());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT);
     INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300)
-    SELECT i, i FROM n";
+    SELECT i, i FROM n; ANALYZE TABLE t";
 
 /// Runs a query until it returns `expected`.
 pub async fn until(session: &mut Session, query: &str, expected: &str) {
@@ -46,6 +46,7 @@ fn table_name() -> sql_engine::syntax::cursor::Name {
 
 const STALLED: &str =
     "SELECT state FROM information_schema.processlist WHERE state LIKE 'building%: 200 rows%'";
+const STALLED_STATE: &str = "building index: 200 rows done of about 300";
 const INDEXES: &str = "SELECT COUNT(*) FROM information_schema.statistics WHERE table_name = 't'";
 
 #[tokio::test(start_paused = true)]
@@ -56,7 +57,9 @@ async fn a_build_lets_writers_go_on_and_another_node_finishes_it() {
     run(&mut writer, TABLE).await.unwrap();
     blocker.refresh().await.unwrap();
     stalled_build(session(&second).await, &mut blocker, "CREATE UNIQUE INDEX u ON t (a)").await;
-    until(&mut writer, STALLED, "building index: 200 rows done").await;
+    until(&mut writer, STALLED, STALLED_STATE).await;
+    let progress = run(&mut writer, "SELECT progress FROM sys.session WHERE progress > 0").await;
+    assert_eq!(progress.unwrap(), "66.67");
 
     let writes = "UPDATE t SET a = -a WHERE id IN (5, 250); DELETE FROM t WHERE id IN (6, 251);
                   INSERT INTO t VALUES (0, 6), (400, 251)";
@@ -80,7 +83,7 @@ async fn a_duplicate_that_is_written_during_a_build_makes_it_fail() {
     blocker.refresh().await.unwrap();
     let build =
         stalled_build(session(&engine).await, &mut blocker, "ALTER TABLE t ADD UNIQUE (a)").await;
-    until(&mut writer, STALLED, "building index: 200 rows done").await;
+    until(&mut writer, STALLED, STALLED_STATE).await;
     run(&mut writer, "INSERT INTO t VALUES (0, 299)").await.unwrap();
     run(&mut blocker, "ROLLBACK").await.unwrap();
     assert_eq!(build.await.unwrap_err().code, 1062);
