@@ -20,6 +20,7 @@ VIEWS = {
     "?service=transactions": "Stuck",
     "availability": "role\tnode\tepoch",
     "requests": "computed longest",
+    "slow-requests": "slowlog-log-slower-than",
     "usage": "what one replica stores",
     "usage?kind=sql-table": "shop.orders",
     "shards": "order-cache",

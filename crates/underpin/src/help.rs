@@ -13,7 +13,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
         "Coordinate programs",
         &["lock", "id", "tree", "txn", "outbox", "job", "worker", "balance", "service"],
     ),
-    ("See how it is doing", &["status", "health", "usage", "top", "trace", "bench"]),
+    ("See how it is doing", &["status", "health", "usage", "top", "slow", "trace", "bench"]),
     (
         "Back up, restore and migrate",
         &["backup", "restore", "resume", "archive", "standby", "import", "export"],

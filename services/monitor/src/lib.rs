@@ -13,12 +13,14 @@
 //! | `services` | the health and availability of each service, and who holds each role |
 //! | `report` | the metrics and the HTTP route |
 //! | `requests`, `top` | list and end the running requests, over HTTP and as `underpin top` |
+//! | `slow` | `underpin slow`, which lists the slow SQL statements and Redis commands |
 
 mod file;
 mod prober;
 mod report;
 mod requests;
 mod services;
+mod slow;
 mod top;
 mod uptime;
 
@@ -38,7 +40,7 @@ pub const SERVICE: Service = Service {
         ],
     }],
     actions: &[requests::TOP, requests::KILL, kit::metrics::READ],
-    commands: &[top::TOP],
+    commands: &[top::TOP, slow::SLOW],
     tab: Some(Tab {
         id: "availability",
         title: "Availability",

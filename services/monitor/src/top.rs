@@ -61,7 +61,7 @@ fn table(answer: &Value) -> String {
 }
 
 /// Clients choose these texts, so they must not control the terminal.
-fn shown(text: &Value) -> String {
+pub fn shown(text: &Value) -> String {
     let characters = text.as_str().unwrap_or("-").chars().take(TEXT_CHARS_MAX);
     characters.map(|character| if character.is_control() { ' ' } else { character }).collect()
 }

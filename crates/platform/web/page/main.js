@@ -27,6 +27,7 @@ import search from "./search.js";
 import shards from "./shards.js";
 import * as sidebar from "./sidebar.js";
 import slow from "./slow.js";
+import slowRequests from "./slow-requests.js";
 import * as tabs from "./tabs.js";
 import tree from "./tree.js";
 import usage from "./usage.js";
@@ -36,9 +37,10 @@ import { address, current, go, heading, note } from "./widgets.js";
 
 const PARTS = {
   "": overview, requests, usage, shards, archive, users, search, buckets, caches, keys, tree, locks, ids, slow, console: console_, ...tabs,
+  "slow-requests": slowRequests,
 };
-/** Every user has these views, so they are no place to begin. */
-const FOR_ALL = ["availability", "requests", "usage", "rpc", "lab"];
+/** These views come with any right or with several, so they are no place to begin. */
+const FOR_ALL = ["availability", "requests", "slow-requests", "usage", "rpc", "lab"];
 const EVERY_MS = 2000;
 /** A node counts as silent when it has not answered for so long. */
 const PATIENCE_MS = 5000;

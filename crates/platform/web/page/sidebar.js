@@ -5,7 +5,8 @@ import { h } from "./dom.js";
 /** The page's own views have their titles here. A service's view is only placed, and brings its title. */
 const GROUPS = {
   "Cluster": {
-    "": "Overview", availability: null, requests: "Running requests", usage: "Sizes", shards: "Shards", archive: "Archive", users: "Users",
+    "": "Overview", availability: null, requests: "Running requests", "slow-requests": "Slow requests",
+    usage: "Sizes", shards: "Shards", archive: "Archive", users: "Users",
   },
   "Tables, topics, files": { sql: null, topics: null, messages: null, schemas: null, files: null },
   "Keys and locks": {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 34] = [
+const FILES: [(&str, &str); 35] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -40,6 +40,7 @@ const FILES: [(&str, &str); 34] = [
     ("login.js", include_str!("../page/login.js")),
     ("buckets.js", include_str!("../page/buckets.js")),
     ("slow.js", include_str!("../page/slow.js")),
+    ("slow-requests.js", include_str!("../page/slow-requests.js")),
     ("users.js", include_str!("../page/users.js")),
     ("format.js", include_str!("../page/format.js")),
     ("widgets.js", include_str!("../page/widgets.js")),
