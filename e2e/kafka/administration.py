@@ -123,6 +123,28 @@ def test_a_group_changes_its_protocol_in_a_rolling_restart():
         member.close()
 
 
+def test_group_show_says_which_client_has_each_partition():
+    orders = topic(2)
+    for protocol in ["classic", "consumer"]:
+        group = name(protocol)
+        readers = {it: consumer(group, group_protocol=protocol, client_id=it) for it in "ab"}
+        for reader in readers.values():
+            reader.subscribe([orders])
+
+        def have_one_each(readers=readers):
+            for reader in readers.values():
+                reader.poll(0.05)
+            return all(len(reader.assignment()) == 1 for reader in readers.values())
+
+        until("an assignment", have_one_each)
+        owners = sorted((it.assignment()[0].partition, id) for id, it in readers.items())
+        rows = [line.split() for line in underpin("group", "show", group).splitlines()[3:]]
+        assert [(int(row[1]), row[5]) for row in rows] == owners
+        assert {row[6] for row in rows} == {"127.0.0.1"}
+        for reader in readers.values():
+            reader.close()
+
+
 def test_a_consumer_that_is_stuck_at_its_first_record_is_behind():
     orders, producer = topic(2), ck.Producer(settings())
     send(producer, orders, [b"a", b"b"], partition=0)

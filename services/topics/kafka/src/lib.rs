@@ -12,6 +12,7 @@
 //! | `permissions` | which of a user's rules allow which operation |
 //! | `errors` | which code a failure gets |
 //! | `groups` | the group coordinator, for the classic protocol and that of KIP-848 |
+//! | `members` | the HTTP route that says which client has which partitions |
 //! | `transactions` | the transaction coordinator |
 //! | `sweeper` | timeouts and expiry |
 //! | `broker`, `brokers` | what a node's connections share, and which nodes are brokers |
@@ -25,6 +26,7 @@ mod errors;
 mod frames;
 mod groups;
 mod import;
+mod members;
 mod metrics;
 mod permissions;
 mod sasl;
@@ -61,6 +63,7 @@ pub const SERVICE: Service = Service {
     settings: settings::SETTINGS,
     listeners: &[LISTENER],
     actions: permissions::ACTIONS,
+    openapi: include_str!("openapi.json"),
     start,
     restore: stored::RESTORE,
     producers: Some(transactions::saved::producers),
@@ -85,7 +88,8 @@ fn start(context: &Context) -> Result<Started, String> {
     db.spawn(supervise("kafka-outages", move || sweeper::outages(observer.clone())));
     let own = db.clone();
     context.at_reopening(move |margin| stored::skip_producer_ids(own.clone(), margin));
+    let http = members::routes(broker.clone());
     let serve: StreamHandler =
         Arc::new(move |stream, client| Box::pin(connection::serve(broker.clone(), stream, client)));
-    Ok(Started { streams: vec![(LISTENER.name, serve)], ..Started::default() })
+    Ok(Started { http, streams: vec![(LISTENER.name, serve)], ..Started::default() })
 }

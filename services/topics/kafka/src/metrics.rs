@@ -12,6 +12,7 @@ pub struct Metrics {
     pub refused_batches: Counter,
     pub produce_time: Histogram,
     pub fetched_bytes: Counter,
+    pub fetch_errors: Counter,
     pub transactions: TransactionCounters,
 }
 
@@ -53,6 +54,10 @@ impl Metrics {
             fetched_bytes: counter(
                 "underpin_kafka_fetched_bytes_total",
                 "Bytes of batches served.",
+            ),
+            fetch_errors: counter(
+                "underpin_kafka_fetch_errors_total",
+                "Partitions of Fetch requests that were answered with an error.",
             ),
             transactions: TransactionCounters {
                 committed: ended("committed"),

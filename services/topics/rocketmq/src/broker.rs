@@ -8,7 +8,7 @@ use crate::proto::{Code, Message, MessageType, SendResultEntry, Status, SystemPr
 use crate::renewals::Renewals;
 use crate::settings::{HOUR_MS, Options};
 use handle::db::Database;
-use kit::metrics::Counter;
+use kit::metrics::{Counter, Histogram};
 use kit::{Action, Caller, Context};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +41,9 @@ pub struct Counters {
     redelivered: Counter,
     pub checked: Counter,
     pub parked: Counter,
+    pub calls: Counter,
+    pub failed_calls: Counter,
+    pub send_time: Histogram,
 }
 
 /// What a consumer asks for.
@@ -75,6 +78,21 @@ impl Broker {
                 redelivered: counter("redelivered"),
                 checked: counter("checked"),
                 parked: counter("parked"),
+                calls: context.metrics().counter(
+                    "underpin_rocketmq_calls_total",
+                    "Calls of RocketMQ clients.",
+                    &[],
+                ),
+                failed_calls: context.metrics().counter(
+                    "underpin_rocketmq_errors_total",
+                    "Calls of RocketMQ clients that were answered with an error.",
+                    &[],
+                ),
+                send_time: context.metrics().histogram(
+                    "underpin_rocketmq_send_seconds",
+                    "Time from a SendMessage call to its answer.",
+                    &[],
+                ),
             },
         })
     }

@@ -5,11 +5,12 @@
 use crate::compaction;
 use crate::lag::Survey;
 use crate::lag_history::LagHistory;
+use crate::queue::Queues;
 use crate::{Result, Topics, purge, quota};
 use kit::Context;
 use kit::metrics::{Gauge, GaugeSet, Registry};
 use kit::resources::tasks::supervise;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The pause between two rounds.
@@ -24,6 +25,7 @@ const LAG_SERIES_MAX: usize = 1_000;
 pub struct LagMetrics {
     by_group: GaugeSet,
     largest: Gauge,
+    by_queue: GaugeSet,
     history: LagHistory,
 }
 
@@ -53,13 +55,18 @@ async fn keep_tidy(
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
         if first != Some(context.node()) || !(has_logs || round.is_multiple_of(IDLE_ROUNDS)) {
             metrics.report(&[]);
+            metrics.report_queues(&[]);
             quotas.report(Default::default());
             continue;
         }
-        for error in
-            [tidy(&topics).await, quotas.measure(&topics).await, metrics.measure(&topics).await]
-                .into_iter()
-                .filter_map(Result::err)
+        for error in [
+            tidy(&topics).await,
+            quotas.measure(&topics).await,
+            metrics.measure(&topics).await,
+            metrics.measure_queues(&topics).await,
+        ]
+        .into_iter()
+        .filter_map(Result::err)
         {
             tracing::debug!(%error, "could not tidy the topics or measure them");
         }
@@ -112,6 +119,11 @@ impl LagMetrics {
                 "The largest lag of any consumer group in any topic. One node reports it.",
                 &[],
             ),
+            by_queue: registry.gauge_set(
+                "underpin_topics_queue_backlog",
+                "How many offsets of a topic a share group or a group of RocketMQ has not reached. \
+                 One node reports it.",
+            ),
         }
     }
 
@@ -132,6 +144,23 @@ impl LagMetrics {
         self.report(&lags);
         self.history.record(topics.now_ms().await?, &lags);
         Ok(())
+    }
+
+    async fn measure_queues(&self, topics: &Topics) -> Result<()> {
+        let (queues, mut backlogs) = (Queues::new(topics), Vec::new());
+        let read = BTreeSet::from_iter(queues.groups().await?.into_values().flatten());
+        for topic in topics.catalog().list().await?.iter().filter(|it| read.contains(&it.id)) {
+            let groups = queues.progress(topic).await?.into_iter();
+            backlogs.extend(groups.map(|it| ([it.group, topic.name.clone()], it.backlog)));
+        }
+        backlogs.sort_by_key(|(_, backlog)| u64::MAX - backlog);
+        backlogs.truncate(LAG_SERIES_MAX);
+        self.report_queues(&backlogs);
+        Ok(())
+    }
+
+    fn report_queues(&self, backlogs: &[([String; 2], u64)]) {
+        self.by_queue.replace(["group", "topic"], backlogs);
     }
 
     /// The largest lag comes first.

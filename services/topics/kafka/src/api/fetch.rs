@@ -99,6 +99,8 @@ pub async fn fetch(call: &Call, request: FetchRequest, polls: &mut Polls) -> Fet
     }
     fetch.polls.is_behind = fetch.bytes > bytes_max / 2;
     call.broker.metrics.fetched_bytes.add(fetch.bytes as u64);
+    let errors = cursors.iter().filter(|cursor| cursor.answer.error != Code::NONE).count();
+    call.broker.metrics.fetch_errors.add(errors as u64);
     let mut answers = cursors
         .into_iter()
         .map(|cursor| FetchedPartition { records: cursor.records, ..cursor.answer });

@@ -49,6 +49,11 @@ async fn serve(State(broker): State<Arc<Broker>>, request: Request) -> Response<
     let (broker, head) = (&broker, &head);
     let service = tower::service_fn(|request: tonic::Request<Streaming<Bytes>>| async move {
         let responses = dispatch(broker, head, usage, request.into_inner()).await;
+        broker.counters.calls.add(1);
+        // An idle consumer gets that status after each wait.
+        let has_failed =
+            responses.as_ref().is_err_and(|it| it.code != Code::MessageNotFound as i32);
+        broker.counters.failed_calls.add(has_failed.into());
         let responses = responses.unwrap_or_else(|error| one(&status_only(Some(error))));
         Ok(tonic::Response::new(responses.map(Ok)))
     });
@@ -87,7 +92,12 @@ async fn dispatch(
     let done = |()| one(&status_only(Status::ok()));
     Ok(match method {
         "QueryRoute" => one(&producer::route(&call, decode::request(bytes)?).await?),
-        "SendMessage" => one(&producer::send(&call, decode::messages(bytes)?).await?),
+        "SendMessage" => {
+            let started = broker.db().now();
+            let response = producer::send(&call, decode::messages(bytes)?).await;
+            broker.counters.send_time.observe(broker.db().now() - started);
+            one(&response?)
+        }
         "EndTransaction" => done(producer::end_transaction(&call, decode::request(bytes)?).await?),
         "RecallMessage" => one(&producer::recall(&call, decode::request(bytes)?).await?),
         "QueryAssignment" => one(&consumer::assignment(&call, decode::request(bytes)?).await?),

@@ -59,6 +59,7 @@ pub async fn send(call: &Call, request: SendMessageRequest) -> Result<SendMessag
         let failed = |status| SendResultEntry { status: Some(status), ..Default::default() };
         entries.push(result.unwrap_or_else(failed));
     }
+    call.broker.counters.failed_calls.add(failure.is_some().into());
     Ok(SendMessageResponse {
         status: Status::overall(entries.iter().map(|it| &it.status)),
         entries,

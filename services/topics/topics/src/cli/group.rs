@@ -23,7 +23,7 @@ enum Verb {
         #[arg(long)]
         json: bool,
     },
-    /// Show a group's offset and lag in each partition
+    /// Show a group's offset and lag in each partition, and which client has it
     Show {
         /// The group's name
         name: String,
@@ -63,7 +63,15 @@ pub fn run(matches: &ArgMatches, remote: &dyn Remote) -> Result<(), Failed> {
             report::put(&if json { groups.to_string() } else { list_text(items(groups)) })
         }
         Verb::Show { name, json } => {
-            let group = remote.http("GET", &path(&name), None)?.json()?;
+            let mut group = remote.http("GET", &path(&name), None)?.json()?;
+            if group["members"] != 0 {
+                match remote.http("GET", &format!("{}/members", path(&name)), None)?.json() {
+                    Ok(answer) => add_clients(&mut group, items(&answer["members"])),
+                    Err(failed) => {
+                        report::say(&format!("the clients are unknown: {}", failed.what))
+                    }
+                }
+            }
             report::put(&if json { group.to_string() } else { show_text(&group) })
         }
         Verb::Reset { name, topic, partition, to, to_time } => {
@@ -92,6 +100,19 @@ fn target(text: &str) -> Result<Value, &'static str> {
     }
 }
 
+/// Adds to each partition of a group the member that has it.
+fn add_clients(group: &mut Value, members: &[Value]) {
+    for offset in group["offsets"].as_array_mut().into_iter().flatten() {
+        let topic = offset["topic"].as_str().unwrap_or_default();
+        let has_it = |it: &&Value| items(&it["partitions"][topic]).contains(&offset["partition"]);
+        if let Some(member) = members.iter().find(has_it) {
+            for (field, from) in [("client_id", "client_id"), ("host", "host"), ("member", "id")] {
+                offset[field] = member[from].clone();
+            }
+        }
+    }
+}
+
 fn list_text(groups: &[Value]) -> String {
     let mut table = Table::new(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"]);
     for group in groups {
@@ -101,9 +122,11 @@ fn list_text(groups: &[Value]) -> String {
 }
 
 fn show_text(group: &Value) -> String {
-    let mut table = Table::new(["TOPIC", "PARTITION", "OFFSET", "END", "LAG"]);
+    let mut table =
+        Table::new(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "CLIENT", "HOST", "MEMBER"]);
+    let keys = ["topic", "partition", "offset", "end", "lag", "client_id", "host", "member"];
     for offset in items(&group["offsets"]) {
-        table.row(["topic", "partition", "offset", "end", "lag"].map(|key| cell(&offset[key])));
+        table.row(keys.map(|key| cell(&offset[key])));
     }
     let [name, state, members, lag] =
         ["name", "state", "members", "lag"].map(|key| cell(&group[key]));
