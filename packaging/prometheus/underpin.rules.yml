@@ -127,9 +127,7 @@ groups:
           summary: "The archive {{ $labels.location }} is broken"
           description: "`underpin status` shows the reason."
       - alert: UnderpinConnectionsRefused
-        expr: >
-          increase(underpin_client_connections_refused_total[5m]) > 0
-          or increase(underpin_listener_over_limit_total[5m]) > 0
+        expr: increase(underpin_listener_over_limit_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} turns clients away"

@@ -1,6 +1,7 @@
 //! A real Prometheus reads a cluster, and understands the rules and the dashboard that come with it.
 
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -97,9 +98,12 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
     let dashboard = fs::read_to_string(packaging("grafana/underpin.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
+    let panels = panels.filter(|panel| panel["type"] != "row");
     let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
     let queries: Vec<&str> = targets.map(|target| target["expr"].as_str().unwrap()).collect();
-    for query in &queries {
+    // These have no data before topics or files are used. `test_dashboard.py` covers them.
+    let needs_use = ["topics_consumer_lag", "topics_queue_backlog", "files_free_bytes"];
+    for query in queries.iter().filter(|query| !needs_use.iter().any(|it| query.contains(it))) {
         prometheus.finds(&query.replace("$__rate_interval", "10s").replace("$node", ".*"));
     }
 
@@ -136,6 +140,46 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
         alerts()?.iter().any(|alert| alert["alertname"] == "UnderpinAllNodesDown").then_some(())
     });
     println!("{} queries and {} rules find their metrics", queries.len(), rules.len());
+}
+
+#[test]
+fn the_dashboard_and_the_rules_name_only_metrics_that_exist() {
+    // Some metrics exist only after a command, or once a peer has been heard.
+    let servers = Servers::start(3);
+    Conn::open(servers.address(0), wait::READY).unwrap().accepted(&["SET", "k", "v"]);
+    let page = wait::until("a peer's clock", wait::READY, || {
+        let page = underpin_e2e::http::get(servers.http(0), "/metrics").unwrap();
+        page.contains("underpin_peer_clock_offset_seconds").then_some(page)
+    });
+    let mut exported = BTreeSet::new();
+    for (name, kind) in page.lines().filter_map(|it| it.strip_prefix("# TYPE ")?.split_once(' ')) {
+        let suffixes = if kind == "histogram" { &["_bucket", "_sum", "_count"][..] } else { &[""] };
+        exported.extend(suffixes.iter().map(|suffix| format!("{name}{suffix}")));
+    }
+    // The archiver exports this one itself.
+    exported.insert("underpin_archive_point_timestamp_seconds".to_owned());
+    for file in ["grafana/underpin.json", "prometheus/underpin.rules.yml"] {
+        let text = fs::read_to_string(packaging(file)).unwrap();
+        let unknown = BTreeSet::from_iter(names(&text).filter(|name| !exported.contains(*name)));
+        assert!(unknown.is_empty(), "{file} names {unknown:?}");
+    }
+}
+
+#[test]
+fn the_guide_lists_every_alert_with_its_severity() {
+    let [rules, guide] = ["prometheus/underpin.rules.yml", "../docs/guide/monitoring.md"]
+        .map(|name| fs::read_to_string(packaging(name)).unwrap());
+    let defined = BTreeSet::from_iter(rules.split("- alert: ").skip(1).map(|rule| {
+        let severity = rule.split_once("severity: ").unwrap().1.split(' ').next().unwrap();
+        (rule.lines().next().unwrap(), severity)
+    }));
+    let rows = guide.lines().filter(|line| line.starts_with("| `Underpin"));
+    let listed = BTreeSet::from_iter(rows.map(|row| {
+        let mut cells = row.split('|').skip(1).map(|cell| cell.trim_matches([' ', '`']));
+        (cells.next().unwrap(), cells.next().unwrap())
+    }));
+    assert!(!defined.is_empty());
+    assert_eq!(listed, defined);
 }
 
 #[test]

@@ -16,6 +16,12 @@ fn any_node_shows_the_slow_statements_deadlocks_and_clients_of_all() {
 
 #[test]
 #[ignore = "deep tier"]
+fn deep_no_panel_of_the_dashboard_stays_at_zero_under_its_load() {
+    run("test_dashboard.py");
+}
+
+#[test]
+#[ignore = "deep tier"]
 fn deep_every_service_reads_and_frees_space_on_full_disks() {
     run("test_disks.py");
 }
