@@ -140,10 +140,11 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
     let Security { proxies, keys, compared } = setup.security;
     let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
+    let gateway_shares = [(); 2].map(|()| pool.share(connections_max));
     let limits = runtime::Limits {
         proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],
         memory_bytes: Some(crate::sizing::available_bytes(whole_process)),
-        connection_shares: vec![pool.share(connections_max), pool.share(connections_max)],
+        connection_shares: gateway_shares.to_vec(),
         ..limits
     };
     let options = ServerOptions {
@@ -207,7 +208,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let sentinel_address = plain.get("sentinel").copied();
     let tls_sentinel_address =
         setup.tls.as_ref().and_then(|tls| tls.listeners.get("sentinel")).copied();
-    let surroundings = Arc::new(RedisSurroundings::default());
+    let surroundings = Arc::new(RedisSurroundings::new(gateway_shares[0].clone()));
+    let slow_commands = Arc::new(resp::SlowCommands::default());
+    let slowlog = Some(Arc::clone(&slow_commands));
     let of_gateway = Arc::clone(&surroundings);
     let declarations = setup.declarations;
     let cluster_settings = Some(Arc::clone(&for_gateways) as Arc<dyn ClusterSettings>);
@@ -221,6 +224,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         let rules = users::rules::NodeRules { services: declarations };
         let redis = Resp::new(resp::Options {
             rule_check: Some(Arc::new(rules)),
+            slow_commands: slowlog,
             observer: Some(resp::CommandObserver(Arc::new(observe))),
             password: password.clone(),
             policy: policy.clone(),
@@ -247,6 +251,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             port: port(1),
             cluster: facts.cluster,
             settings: cluster_settings,
+            observer: Some(Arc::new(services::TreeTraffic(Arc::clone(&facts.metrics)))),
             seed: facts.seed ^ 1,
             ..setup.tree
         });
@@ -269,6 +274,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         proxies,
         advertised: setup.advertised,
         surroundings,
+        slow_commands,
+        gateway_shares,
         directory,
         dev: setup.dev,
         settings,

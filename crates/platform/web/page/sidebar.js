@@ -5,8 +5,8 @@ import { h } from "./dom.js";
 /** The page's own views have their titles here. A service's view is only placed, and brings its title. */
 const GROUPS = {
   "Cluster": {
-    "": "Overview", availability: null, requests: "Running requests", usage: "Sizes", shards: "Shards", archive: "Archive", users: "Users",
-    settings: "Settings",
+    "": "Overview", availability: null, requests: "Running requests", "slow-requests": "Slow requests",
+    usage: "Sizes", shards: "Shards", archive: "Archive", users: "Users", settings: "Settings",
   },
   "Tables, topics, files": { sql: null, topics: null, messages: null, schemas: null, files: null },
   "Keys and locks": {

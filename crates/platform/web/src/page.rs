@@ -40,6 +40,7 @@ const FILES: [(&str, &str); 35] = [
     ("login.js", include_str!("../page/login.js")),
     ("buckets.js", include_str!("../page/buckets.js")),
     ("slow.js", include_str!("../page/slow.js")),
+    ("slow-requests.js", include_str!("../page/slow-requests.js")),
     ("users.js", include_str!("../page/users.js")),
     ("format.js", include_str!("../page/format.js")),
     ("widgets.js", include_str!("../page/widgets.js")),

@@ -2,7 +2,10 @@
 
 use super::host::{Access, NodeHost};
 use super::nodes::{Advertised, Listeners};
-use super::{Port, RedisSurroundings, SENTINEL, Threads, sentinel, standby, usage};
+use super::port::GATEWAYS;
+use super::{
+    Port, RedisSurroundings, SENTINEL, Threads, sentinel, slow_commands, standby, traffic, usage,
+};
 use crate::differences::Differences;
 use crate::proxies::ByListener;
 use crate::settings::{ForGateways, Keeper, after_first_reading};
@@ -10,11 +13,12 @@ use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use crate::users::logouts::Logouts;
 use crate::users::sessions::{Sessions, Signer};
 use axum::Router;
+use gateway::resp::SlowCommands;
 use kit::cli::report::{Exit, Failed};
 use kit::standby::Gate;
 use kit::{Context, GRPC, Host, Listener, Peers, Service, Settings};
 use resources::Resources;
-use resources::connections::Pool;
+use resources::connections::{Pool, Share};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -55,6 +59,10 @@ pub struct Start<'a> {
     pub advertised: Advertised,
     /// What the Redis gateway asks.
     pub surroundings: Arc<RedisSurroundings>,
+    /// The entries of its slow log.
+    pub slow_commands: Arc<SlowCommands>,
+    /// The connections of the Redis gateway, and those of ZooKeeper's.
+    pub gateway_shares: [Share; 2],
     /// The parent of the services' directories.
     pub directory: PathBuf,
     /// Whether this is `underpin dev`.
@@ -125,7 +133,7 @@ impl std::fmt::Debug for Running {
 fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed> {
     let Start { server, all, access, sockets, tls, advertised, directory, dev, .. } = start;
     let Start { settings, web, connections, connections_max, keepalive_s, proxies, .. } = start;
-    let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
+    let gateways = GATEWAYS.into_iter().zip(server.client_addresses().iter().copied());
     let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let listeners = Listeners {
         plain: gateways.chain(bound).collect(),
@@ -152,7 +160,9 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     };
     let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     start.surroundings.connect(&host);
-    tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
+    let shares = ports.iter().map(|(name, port)| (*name, port.share.clone()));
+    let shares = shares.chain(GATEWAYS.into_iter().zip(start.gateway_shares));
+    tasks.spawn(usage::watch(host.metrics(), resources, shares, connections_max));
     let differences = Differences::start(
         Peers::new(host.transport(), "settings"),
         start.compared,
@@ -162,6 +172,9 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         standby::start(host.clone(), host.switches.clone(), keeper.first_reading.clone(), tasks);
     maintenance = maintenance.merge(crate::settings::routes(&keeper));
     let (mut http, mut checks) = (Router::new(), vec![Arc::new(differences) as _, closed]);
+    let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "slowlog");
+    let slow = slow_commands::start(context, start.slow_commands, web.permissions.clone());
+    maintenance = maintenance.merge(slow);
     if let Some(book) = book {
         crate::users::usage::report(Arc::clone(&book), host.metrics());
         let context = Context::of_node(Arc::clone(&host) as Arc<dyn Host>, "secrets");
@@ -176,7 +189,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
         let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings.clone());
         let started = (service.start)(&context)
             .map_err(|why| failed(&format!("the service {} cannot start", service.name), why))?;
-        http = http.merge(started.http);
+        http = http.merge(traffic::measured(started.http, service.name, host.metrics()));
         maintenance = maintenance.merge(started.maintenance);
         grpc = grpc.merge(started.grpc);
         handlers.extend(started.streams);
