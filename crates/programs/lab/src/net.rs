@@ -88,6 +88,12 @@ impl<E> Net<E> {
         self.hosts[node].status == Status::Up
     }
 
+    /// How many of the nodes `among` run and have a link to `from`, which may be one of them.
+    pub fn reach(&self, from: Node, among: std::ops::Range<Node>) -> usize {
+        let is_cut = |to: Node| self.cuts.contains(&(from.min(to), from.max(to)));
+        among.filter(|to| self.is_up(*to) && !is_cut(*to)).count()
+    }
+
     /// The current node's wall clock.
     pub fn wall_ms(&self) -> Ms {
         (WALL_START_MS + self.now).saturating_sub(self.hosts[self.me].clock_back)

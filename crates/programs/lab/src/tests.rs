@@ -139,6 +139,19 @@ fn the_story_of_raft_says_when_the_majority_goes_and_returns() {
 }
 
 #[test]
+fn the_story_of_paxos_says_when_the_majority_goes_and_returns() {
+    let faults = "5.kill.A1,10.cut.P1.A2,15.pause.A3,1000.restart.A1";
+    let steps = run(&format!("scene=paxos&faults={faults}")).steps;
+    let times =
+        |text| Vec::from_iter(steps.iter().filter(|it| it.text.contains(text)).map(|it| it.at));
+    assert_eq!(times("The majority is gone"), [15]);
+    assert_eq!(times("P1 reaches no majority, and gives up ballot 1.1.").len(), 1);
+    assert_eq!(times("A proposer can reach a majority again"), [1000]);
+    let steps = run("scene=paxos&faults=1200.kill.A1,1210.kill.A2").steps;
+    assert!(steps.iter().any(|it| it.at == 1210 && it.text.ends_with("stays chosen.")));
+}
+
+#[test]
 fn a_dropped_message_never_arrives() {
     let trace = run("scene=tcc&try=prompt&faults=40.drop.0");
     assert_eq!(trace.messages[0].lost, Some(40));

@@ -43,6 +43,8 @@ struct Paxos {
     /// Who has accepted each ballot, and the values that a majority has accepted.
     votes: BTreeMap<Ballot, usize>,
     chosen: BTreeSet<String>,
+    /// Whether neither proposer has links to a majority of running acceptors.
+    lacks_majority: bool,
 }
 
 #[derive(Default)]
@@ -67,6 +69,10 @@ impl Proposer {
         let me = net.name(net.me);
         match event {
             Event::Retry(ballot) if ballot == self.ballot && self.learned.is_none() => {
+                if ballot.number > 0 && net.reach(net.me, ACCEPTORS) < MAJORITY {
+                    let name = label(ballot);
+                    net.tell(format!("{me} reaches no majority, and gives up ballot {name}."));
+                }
                 let number = self.ballot.number.max(self.highest_seen) + 1;
                 let ballot = Ballot { number, proposer: net.me as u64 + 1 };
                 *self = Proposer { ballot, ..Proposer::default() };
@@ -188,6 +194,24 @@ impl Scene for Paxos {
         if let Some(proposer) = self.proposers.get_mut(net.me) {
             proposer.learned = None;
             proposer.handle(Event::Retry(proposer.ballot), net);
+        }
+    }
+
+    fn explain_fault(&mut self, net: &mut Net<Event>) {
+        let lacks_majority = (0..VALUES.len()).all(|node| net.reach(node, ACCEPTORS) < MAJORITY);
+        match (std::mem::replace(&mut self.lacks_majority, lacks_majority), lacks_majority) {
+            (false, true) => {
+                net.tell(
+                    "The majority is gone: no proposer reaches two of the three acceptors, so no \
+                     new ballot can succeed.",
+                );
+                net.tell(match self.chosen.first() {
+                    Some(value) => format!("The value {value} stays chosen."),
+                    None => "No value has been chosen so far.".to_owned(),
+                });
+            }
+            (true, false) => net.tell("A proposer can reach a majority again."),
+            _ => {}
         }
     }
 

@@ -170,10 +170,8 @@ impl Scene for Raft {
     }
 
     fn explain_fault(&mut self, net: &mut Net<Event>) {
-        let running = || (0..SERVERS).filter(|node| net.is_up(*node));
-        let reach =
-            |a: Node| running().filter(|b| !net.cuts.contains(&(a.min(*b), a.max(*b)))).count();
-        let lacks_majority = running().all(|node| reach(node) <= SERVERS / 2);
+        let mut running = (0..SERVERS).filter(|node| net.is_up(*node));
+        let lacks_majority = running.all(|node| net.reach(node, 0..SERVERS) <= SERVERS / 2);
         match (std::mem::replace(&mut self.lacks_majority, lacks_majority), lacks_majority) {
             (false, true) => net.tell(
                 "The majority is gone: no server reaches three of the five, so no leader can be \
