@@ -251,11 +251,9 @@ fn check_dump(mut file: &File) -> Result<(), Failed> {
 /// Adds the line of the script to the failure of the statement that begins on line `first`. A
 /// syntax error ends with a line of the statement.
 fn at_line(failed: Failed, first: u64, is_syntax_error: bool) -> Failed {
-    let parts = failed.what.rsplit_once(" at line ").filter(|_| is_syntax_error);
-    let what = match parts.and_then(|(text, line)| Some((text, line.parse::<u64>().ok()?))) {
-        Some((text, line)) => format!("{text} at line {}", first + line - 1),
-        None => format!("{} (in the statement at line {first})", failed.what),
-    };
+    let what = sql_engine::http::with_line_of_script(&failed.what, first)
+        .filter(|_| is_syntax_error)
+        .unwrap_or_else(|| format!("{} (in the statement at line {first})", failed.what));
     Failed { what, ..failed }
 }
 

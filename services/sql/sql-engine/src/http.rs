@@ -107,6 +107,13 @@ pub fn is_binary(type_name: &str) -> bool {
             .any(|it| type_name.ends_with(it))
 }
 
+/// The message of a syntax error ends with a line of its statement. This returns it with the line of
+/// a script in which that statement begins on line `first`, or `None` if it names no line.
+pub fn with_line_of_script(message: &str, first: u64) -> Option<String> {
+    let (text, line) = message.rsplit_once(" at line ")?;
+    Some(format!("{text} at line {}", (first - 1).saturating_add(line.parse().ok()?)))
+}
+
 async fn run_text(
     State(api): State<Api>,
     request: axum::extract::Request,
@@ -243,7 +250,7 @@ impl Api {
                 error = Some(error_json(&Error::interrupted()));
                 break;
             }
-            let mut result = Collected::with_limit(room);
+            let (mut result, mode) = (Collected::with_limit(room), session.variables.mode);
             let failure = execution::collect(&mut session, &text, &mut result).await.err();
             if failure.is_none() || !result.earlier.is_empty() {
                 let cost = COPIES_OF_ROWS * (room - result.room()) + RESULT_BYTES;
@@ -253,7 +260,7 @@ impl Api {
                     Err(why) => error = Some(error_json(&not_shown(why))),
                 }
             }
-            error = failure.as_ref().map(error_json).or(error);
+            error = failure.map(|it| failure_json(&it, &script, mode)).or(error);
             room = result.room();
         }
         let (database, mode) = (session.database.clone(), session.variables.mode);
@@ -355,6 +362,18 @@ fn rows(result: &Collected) -> Vec<Vec<Option<String>>> {
         }
     }
     rows
+}
+
+/// The error of a script's latest statement, with lines that count from the script's beginning.
+fn failure_json(error: &Error, script: &Script, mode: SqlMode) -> Value {
+    let mut json = error_json(error);
+    json["line"] = script.line_of_verb(mode).into();
+    if error.code == 1064
+        && let Some(message) = with_line_of_script(&error.message, script.first_line())
+    {
+        json["message"] = message.into();
+    }
+    json
 }
 
 fn error_json(error: &Error) -> Value {

@@ -19,6 +19,8 @@ const TOKEN_BYTES: usize = 100;
 /// The statements of a text that have not run yet.
 pub struct Script<'a> {
     text: &'a [u8],
+    /// Where the statement that was returned last begins.
+    latest: usize,
     /// Where the next statement begins, or `None` after the last.
     start: Option<usize>,
     /// The text in a form that has tokens, once that was needed.
@@ -33,6 +35,7 @@ impl<'a> Script<'a> {
     pub fn new(text: &'a [u8], may_split: bool) -> Script<'a> {
         Script {
             text: syntax::trim(text),
+            latest: 0,
             start: Some(0),
             readable: None,
             multibyte: None,
@@ -45,7 +48,26 @@ impl<'a> Script<'a> {
         let start = self.start?;
         let semicolon = self.next_semicolon(start, mode);
         self.start = semicolon.map(|at| at + 1);
-        Some(self.text[start..semicolon.unwrap_or(self.text.len())].trim_ascii_start())
+        let end = semicolon.unwrap_or(self.text.len());
+        let statement = self.text[start..end].trim_ascii_start();
+        self.latest = end - statement.len();
+        Some(statement)
+    }
+
+    /// The line on which the statement that was returned last begins, with its leading comments.
+    pub(crate) fn first_line(&self) -> u64 {
+        self.line_at(self.latest)
+    }
+
+    /// The line of that statement's first word.
+    pub(crate) fn line_of_verb(&self, mode: SqlMode) -> u64 {
+        let text = self.readable.as_deref().unwrap_or(self.text);
+        let verb = tokens(&text[self.latest..], mode).map_while(Result::ok).next();
+        self.line_at(self.latest + verb.map_or(0, |it| byte_range(&it).start))
+    }
+
+    fn line_at(&self, offset: usize) -> u64 {
+        self.text[..offset].split(|byte| *byte == b'\n').count() as u64
     }
 
     /// The same for a client's text, which may be long. `decode` converts the statement.
