@@ -31,4 +31,20 @@ def test_the_tab(s3, tmp_path):
         browser.button("Delete").click()
         browser.button("Yes", "//dialog").click()
         browser.until("the deletion", lambda: s3.list_objects_v2(Bucket="site")["KeyCount"] == 1)
+        deleting_a_folder(browser, s3)
         assert browser.complaints() == [] and browser.js("return document.title") != "ran"
+
+
+def deleting_a_folder(browser, s3):
+    """The page shows the folder `a b/`, which has one object."""
+    s3.put_object(Bucket="site", Key="a b/")
+    browser.button("Refresh").click()
+    own_row = "//tr[td='(this folder)']"
+    browser.button("Delete", own_row).click()
+    browser.sees("The folder is not empty", "#command-result")
+    s3.delete_object(Bucket="site", Key="a b/first")
+    browser.button("Delete", own_row).click()
+    browser.button("Yes", "//dialog").click()
+    browser.sees("There are no current objects here.", "main")
+    assert "a b" not in browser.find("main h1").text
+    assert s3.list_objects_v2(Bucket="site")["KeyCount"] == 0

@@ -39,6 +39,11 @@ fn deep_3000_partitions_restart_on_a_tenth_of_a_core() {
 }
 
 #[test]
+fn the_page_tells_the_truth_about_a_standby_and_a_cluster_in_trouble() {
+    run("test_console.py");
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_the_page_works_below_a_path_of_a_proxy() {
     run("test_page.py");

@@ -4,7 +4,7 @@
 // pointed at, and stays there with the outcome after it ran. What deletes something asks before.
 
 import * as api from "./api.js";
-import { bytesOf, h } from "./dom.js";
+import { bytesOf, h, shown } from "./dom.js";
 
 const part = (id) => document.getElementById(id);
 
@@ -68,13 +68,13 @@ const preview = (plan) => () => {
   }
 };
 
-/** Carries a plan out. `confirm` is a question, or a function that resolves to one. */
-async function carryOut(plan, { confirm, then }) {
+/** Carries a plan out. `confirm` is a question, or a function that resolves to one. `subject` is shown below it. */
+async function carryOut(plan, { confirm, subject, then }) {
   let cli = "";
   try {
     const made = plan();
     cli = made.cli;
-    if (confirm && !(await agreed(typeof confirm === "function" ? await confirm() : confirm, cli))) return;
+    if (confirm && !(await agreed(typeof confirm === "function" ? await confirm() : confirm, cli, subject))) return;
     const answer = await made.run();
     await then?.(answer);
     show(cli, "done");
@@ -91,11 +91,11 @@ async function press(node, plan, options) {
   node.removeAttribute("aria-disabled");
 }
 
-/** Asks before something is gone. */
-export function agreed(question, cli) {
+/** Asks before something is gone. `subject` is that thing's own text, such as a statement. */
+export function agreed(question, cli, subject = null) {
   const dialog = h("dialog", {},
     h("form", { method: "dialog" }, h("div", {},
-      h("p", {}, question), h("pre", {}, cli),
+      h("p", {}, question), subject ? h("pre", { class: "subject" }, shown(subject)) : null, h("pre", {}, cli),
       h("div", { class: "row" },
         h("button", { value: "yes", class: "danger" }, "Yes"),
         h("button", { value: "no", autofocus: true }, "No")))));

@@ -71,12 +71,15 @@ export const fetched = (path, { signal = AbortSignal.timeout(TIMEOUT_MS), ...req
 
 const unanswered = () => Promise.reject(new Refused(0, NO_ANSWER));
 
-async function send(path, request, reviver = undefined) {
+/** The answer of a route as it is. */
+export async function text(path, request = { headers: loginHeaders() }) {
   const answer = await fetched(path, request);
-  const text = await answer.text().catch(unanswered);
-  if (!answer.ok) throw new Refused(answer.status, text.trim());
-  return JSON.parse(text, reviver);
+  const body = await answer.text().catch(unanswered);
+  if (!answer.ok) throw new Refused(answer.status, body.trim());
+  return body;
 }
+
+const send = async (path, request, reviver = undefined) => JSON.parse(await text(path, request), reviver);
 
 /** Only what a user has `ordered` can appear in the slow log. The `reviver` is that of `JSON.parse`. */
 export async function ask(path, body, method = body === undefined ? "GET" : "POST", { ordered, reviver, signal } = {}) {

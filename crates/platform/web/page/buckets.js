@@ -72,22 +72,31 @@ function one(name) {
   return h("div", {}, h("h1", {}, `Shards of ${line(name)}`), view(async (again) => {
     const bucket = (await api.buckets()).find((it) => it.name === name);
     if (!bucket) throw new Error("This bucket does not exist.");
-    const shards = (await api.shards()).filter((it) => it.bucket === name);
     const ordered = bucket.kind === "ordered";
-    const rows = shards.map((it) => [
-      `s${it.shard}${it["split-from"] ? `, being split from s${it["split-from"]}` : ""}${it["merging-into"] ? `, merging into s${it["merging-into"]}` : ""}`,
-      ...(ordered ? [it.from ? { data: it.from } : "the first"] : []),
-      it.nodes.map((node) => `n${node}`).join(" "),
-      it.leader > 0 ? `n${it.leader}` : h("span", { class: "bad" }, "✖ none"),
-      { figure: size(it.bytes) },
-      it.requests,
-    ]);
+    const own = (all) => all.filter((it) => it.bucket === name);
+    const shards = own(await api.shards());
+    const list = view(async (_, node) => {
+      const all = await api.shards();
+      node.itemCount = all.length;
+      return shardTable(own(all), ordered);
+    }, { isLive: true });
     return [
-      paged(["shard", ...(ordered ? ["from key"] : []), "nodes", "leader", "size", "requests/s"], rows),
+      list,
       h("div", { class: "row" }, lookAgain(again), h("a", { href: `#/keys?db=${bucket.number}` }, "Its keys")),
       h("h2", {}, "Change a shard"), mover(shards, again), ordered && splitter(shards, again),
     ];
   }));
+}
+
+function shardTable(shards, ordered) {
+  return paged(["shard", ...(ordered ? ["from key"] : []), "nodes", "leader", "size", "requests/s"], shards.map((it) => [
+    `s${it.shard}${it["split-from"] ? `, being split from s${it["split-from"]}` : ""}${it["merging-into"] ? `, merging into s${it["merging-into"]}` : ""}`,
+    ...(ordered ? [it.from ? { data: it.from } : "the first"] : []),
+    it.nodes.map((node) => `n${node}`).join(" "),
+    it.leader > 0 ? `n${it.leader}` : h("span", { class: "bad" }, "✖ none"),
+    { figure: size(it.bytes) },
+    it.requests,
+  ]));
 }
 
 const shardChoice = (shards) => h("select", {}, shards.map(({ shard }) => h("option", { value: shard }, `s${shard}`)));

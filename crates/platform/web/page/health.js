@@ -3,9 +3,13 @@
 import * as api from "./api.js";
 import { h } from "./dom.js";
 import { counted, utc } from "./format.js";
+import { state } from "./permissions.js";
 
 /** A node that has not told its ports is asked for them again after this time. */
 const PORTS_EVERY_MS = 60_000;
+/** What the header calls a cluster that serves no clients. */
+const STATES = { standby: "Standby", promoting: "Being promoted", opening: "Being promoted", fenced: "Fenced" };
+const SIGNS = { bad: "✖", poor: "▲", good: "●" };
 
 const health = document.getElementById("health");
 const silence = document.getElementById("silence");
@@ -15,9 +19,22 @@ let others = [];
 const ports = new Map();
 let portsDue = 0;
 
-function say(word, kind) {
-  health.className = kind;
-  if (health.textContent !== word) health.textContent = word;
+function say(verdict, tone) {
+  const text = [SIGNS[tone], [STATES[state], verdict].filter(Boolean).join(": ")].filter(Boolean).join(" ");
+  health.className = tone;
+  if (health.textContent !== text) health.textContent = text;
+}
+
+/** The words and the tone for the worst problems, which come first. */
+function verdictOf(problems) {
+  const worst = problems.filter((it) => it.severity === problems[0].severity);
+  const headline = worst.find((it) => it.headline)?.headline;
+  switch (worst[0]?.severity) {
+    case "failing": return [headline ?? "Requests are failing", "bad"];
+    case "urgent": return [headline ?? counted(worst.length, "urgent problem"), "bad"];
+    case "warning": return [headline ?? counted(worst.length, "warning"), "poor"];
+    default: return [headline ?? "Healthy", "good"];
+  }
 }
 
 /** The node has answered. The status is null for a user who may not see it. */
@@ -30,14 +47,12 @@ export function heard(status) {
   if (!status) return say("", "");
   others = own.nodes.filter((node) => node.node !== own.node);
   findPorts();
-  if (status.problems.some((problem) => problem.bad)) say("✖ Requests are failing", "bad");
-  else if (status.problems.length > 0) say(`▲ ${counted(status.problems.length, "warning")}`, "poor");
-  else say("● Healthy", "good");
+  say(...verdictOf(status.problems));
 }
 
 /** The node does not answer. The style sheet greys the view for as long as this notice is shown. */
 export function silent() {
-  say("✖ No answer", "bad");
+  say("No answer", "bad");
   if (!silence.hidden) return;
   silence.hidden = false;
   silence.replaceChildren(

@@ -5,7 +5,8 @@ import { barChart, lineChart, plot } from "./charts.js";
 import { h, line } from "./dom.js";
 import { milliseconds, perSecond, short, size } from "./format.js";
 import { CARDS, CHARTS, pointsOf } from "./metrics.js";
-import { measure, total } from "./usage.js";
+import { mayUse, state as clusterState } from "./permissions.js";
+import { measure } from "./usage.js";
 import { address, badge, facts } from "./widgets.js";
 
 /** So many of the newest points are fetched again, since a node may have been late with its part. */
@@ -44,13 +45,14 @@ function cached(pauseMs, fetch) {
   };
 }
 
-const afterList = (list) => Math.max(NAMES_EVERY_MS, PAUSE_PER_ITEM_MS * (list?.length ?? 0));
-const afterSizes = (known) => (known && total(known.items) === null ? HEALTH_EVERY_MS : afterList(known?.items));
+const afterItems = (count = 0) => Math.max(NAMES_EVERY_MS, PAUSE_PER_ITEM_MS * count);
+const afterList = (list) => afterItems(list?.length);
+const afterSizes = (known) => (known?.total.bytes === null ? HEALTH_EVERY_MS : afterItems(known?.total.items));
 const knownBuckets = cached(afterList, api.knownBuckets);
 const knownShards = cached(afterList, bucketShards);
 const knownHealth = cached(() => HEALTH_EVERY_MS, async () => (await api.ask("/v1/availability")).services);
 /** Each card asks for itself, so that none waits for another service. */
-const knownSizes = Object.fromEntries(Object.entries(SIZED).map(([service, kind]) => [service, cached(afterSizes, () => measure({ kind }))]));
+const knownSizes = Object.fromEntries(Object.entries(SIZED).map(([service, kind]) => [service, cached(afterSizes, () => measure({ kind, total: "" }))]));
 
 const sum = (bars) => bars.reduce((total, bar) => total + bar.value, 0);
 const largest = (bars) => bars.filter((bar) => bar.value > 0).sort((one, other) => other.value - one.value).slice(0, BARS_MAX);
@@ -65,7 +67,7 @@ export default function load(service, { stepMs, spanMs }) {
   const bars = service === "" ? barCharts() : null;
   let points = [];
   const refresh = async () => {
-    [knownBuckets, knownShards, knownHealth, ...Object.values(knownSizes)].forEach((start) => start());
+    [knownBuckets, knownShards, ...(clusterState === "open" ? [knownHealth, ...Object.values(knownSizes)] : [])].forEach((start) => start());
     const kept = points.slice(0, -POINTS_AGAIN);
     const overview = await api.ask(`/v1/overview?step_ms=${stepMs}&after=${kept.at(-1)?.at_ms ?? 0}`);
     // The newest step may not be over yet.
@@ -82,7 +84,7 @@ export default function load(service, { stepMs, spanMs }) {
 
 function card({ title, view, service, rate, unit, errors }) {
   const [state, now, curve, details] = [h("span"), h("strong", {}, "–"), plot([rate]), h("div")];
-  const node = h("a", { class: "card", href: address(view) },
+  const node = h("a", { class: "card", href: mayUse(view) && address(view) },
     h("div", { class: "title" }, h("span", {}, title), state), h("div", { class: "rate" }, now, ` ${unit}`), curve, details);
   node.showHealth = (status) => state.replaceChildren(healthOf(service, status));
   node.draw = (series, stepMs) => {
@@ -100,6 +102,7 @@ function card({ title, view, service, rate, unit, errors }) {
 /** Services are probed once they have stored something. Keys work while their shard has a leader. */
 function healthOf(service, status) {
   if (2 * status.nodes.filter((it) => it.live).length <= status.nodes.length) return badge("no majority", "bad");
+  if (clusterState !== "open") return badge(clusterState, "faint");
   if (service === "") {
     const shard = status.shards.find((it) => it.kind === "kv");
     return !shard ? "" : shard.leader === null ? badge("down", "bad") : badge("up", "good");
@@ -110,8 +113,8 @@ function healthOf(service, status) {
 }
 
 function sizeOf(service) {
-  const known = knownSizes[service]();
-  const text = !known || known.failures.length > 0 ? "–" : total(known.items) === null ? "counting" : size(total(known.items));
+  const known = clusterState === "open" ? knownSizes[service]() : null;
+  const text = !known || known.failures.length > 0 ? "–" : known.total.bytes === null ? "counting" : size(known.total.bytes);
   return ["size", h("span", { title: known?.meaning }, text)];
 }
 

@@ -14,6 +14,7 @@ import buckets from "./buckets.js";
 import caches from "./caches.js";
 import console_ from "./console.js";
 import { h } from "./dom.js";
+import * as footer from "./footer.js";
 import * as health from "./health.js";
 import ids from "./ids.js";
 import keys, { forget } from "./keys.js";
@@ -35,6 +36,7 @@ import { trouble } from "./view.js";
 import { address, current, go, heading, note } from "./widgets.js";
 
 const PARTS = {
+  route: footer.route,
   "": overview, requests, usage, shards, archive, users, search, buckets, caches, keys, tree, locks, ids, slow, console: console_, ...tabs,
 };
 /** Every user has these views, so they are no place to begin. */
@@ -61,7 +63,8 @@ function show() {
   if (moved) forget();
   if (moved) document.getElementById("command").hidden = true;
   wanted.value = part === search ? words.get("q") : "";
-  page.replaceChildren(part === overview && !permissions.mayUse("") ? withoutStatus() : drawn(part, words));
+  page.replaceChildren(!permissions.isServed(name) ? withoutData(name)
+    : part === overview && !permissions.mayUse("") ? withoutStatus() : drawn(part, words));
   // Keys scroll what has the focus.
   if (moved) scroller.focus({ preventScroll: true });
   scrollBack(moved);
@@ -80,6 +83,9 @@ function drawn(part, words) {
 const withoutStatus = () => h("div", {}, heading("Overview"),
   note("The overview needs the rule +underpin.status. The menu has the views that you may use."));
 
+const withoutData = (name) => h("div", {}, heading(sidebar.titles.get(name)),
+  note("This cluster is a standby or has been replaced by one, so it serves no data. Use the primary's page for this view."));
+
 function tell() {
   if (known) page.firstElementChild?.onstatus?.(known);
 }
@@ -92,6 +98,7 @@ function ask(why) {
   document.getElementById("command").hidden = true;
   wanted.value = "";
   sidebar.offer(() => false);
+  footer.offer(false);
   page.replaceChildren(login(why));
   document.getElementById("who").replaceChildren();
   api.forgetSession();
@@ -107,10 +114,14 @@ function admit() {
 
 /** Without the right to the status, asking for the permissions shows whether the node and the session last. */
 async function look() {
+  const stateBefore = permissions.state;
   if (!known) await permissions.load();
-  sidebar.offer(permissions.mayUse);
   known = permissions.mayUse("") ? await api.status().catch((error) => (api.isForbidden(error) ? null : Promise.reject(error))) : null;
+  if (known && known.state !== permissions.state) await permissions.load();
+  sidebar.offer(permissions.mayUse);
+  footer.offer(true);
   health.heard(known);
+  if (admitted && permissions.state !== stateBefore) show();
   const own = known?.nodes.find((node) => node.status)?.status;
   const here = own?.nodes.find((node) => node.node === own.node);
   if (here?.client_address) where.redis = here.client_address;

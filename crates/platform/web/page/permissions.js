@@ -1,8 +1,9 @@
-// What the user may do, so that the page offers nothing else. The server still checks every request.
+// What the user may do and the cluster can do, so that the page offers nothing else.
+// The server still checks every request.
 
 import * as api from "./api.js";
 
-/** The command without which a view shows nothing. With letters, a rule of one of these kinds is needed too. */
+/** The command without which a view or a route shows nothing. With letters, a rule of one of these kinds is needed too. */
 const COMMANDS = {
   "": [["UNDERPIN.STATUS", "JSON"]],
   caches: [["UNDERPIN.STATUS", "JSON"]],
@@ -16,21 +17,35 @@ const COMMANDS = {
   keys: [["TYPE", "key"], "R"],
   locks: [["LOCK.SCAN", 0], "L"],
   tree: [["UNDERPIN.TREE", "/"], "TV"],
+  "/v1/ids/default": [["ID.NEXT", "default"]],
 };
 /** The service in which a view needs some right. Views that neither table has need only a login. */
 const SERVICES = {
   sql: "sql", topics: "topics", messages: "topics", schemas: "schemas", files: "files", jobs: "jobs", transactions: "coordinator",
 };
+/** The views that need no data, and so work while the cluster serves no clients, as a standby does. */
+const WITHOUT_DATA = ["", "requests", "shards", "users", "buckets", "caches", "console", "slow", "search", "route"];
 
+/** The cluster's state: open, standby, promoting, opening or fenced. */
+export let state = "open";
+let metricsNeedLogin = true;
 let [isAdministrator, rules, verdicts] = [false, [], {}];
 
 export async function load() {
   const told = await api.ask("/v1/permissions", Object.values(COMMANDS).map(([command]) => command));
-  [isAdministrator, rules] = [told.administrator, told.rules];
+  [isAdministrator, rules, state, metricsNeedLogin] = [told.administrator, told.rules, told.state, told.metrics_need_login];
   verdicts = Object.fromEntries(Object.keys(COMMANDS).map((view, at) => [view, told.commands[at]]));
 }
 
+/** Whether a view works in the cluster's state. */
+export const isServed = (view) => state === "open" || WITHOUT_DATA.includes(view);
+
+/** Whether a route of the footer needs a login, and whether this user may then fetch it. */
+export const needsLogin = (path) => (path === "/metrics" ? metricsNeedLogin : path.startsWith("/v1/"));
+export const mayFetch = (path) => (path === "/metrics" ? mayIn("monitor", "metrics") : mayUse(path));
+
 export function mayUse(view) {
+  if (!isServed(view)) return false;
   if (view === "console") return patterns("RWLI").length > 0 || Object.values(verdicts).includes("allowed");
   if (Object.hasOwn(SERVICES, view)) return mayIn(SERVICES[view]);
   if (!Object.hasOwn(COMMANDS, view)) return true;

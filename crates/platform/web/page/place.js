@@ -7,12 +7,15 @@ let wanted = null;
 /** A value that lasts until the tab is closed or its user logs out. */
 export const kept = (name) => JSON.parse(sessionStorage.getItem(`underpin-view-${name}`));
 
+/** Returns whether the browser has had room for the value. */
 export function keep(name, value) {
   try {
     sessionStorage.setItem(`underpin-view-${name}`, JSON.stringify(value));
+    return true;
   } catch {
     // The value is larger than the browser allows. An older one must not take its place.
     sessionStorage.removeItem(`underpin-view-${name}`);
+    return false;
   }
 }
 

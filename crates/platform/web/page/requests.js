@@ -28,8 +28,9 @@ function row({ id, user, listener, client, age_ms, busy_ms, memory_bytes, text }
     cli: `underpin top --kill ${quoted(id)}`,
     run: () => api.ask(`/v1/requests/${encodeURIComponent(id)}`, undefined, "DELETE"),
   });
+  const confirm = `End the request ${id}${user ? ` of ${line(user)}` : ""}? Its client gets an error or is disconnected.`;
   return [
     id, user && line(user), listener, client, duration(age_ms), duration(busy_ms), size(memory_bytes), { data: text ?? "" },
-    button("End", end, { label: `End ${id}`, confirm: `End the request ${id}? Its client gets an error or is disconnected.`, then }),
+    button("End", end, { label: `End ${id}`, confirm, subject: text, then }),
   ];
 }

@@ -6,7 +6,7 @@
 
 import * as api from "./api.js";
 import { h, line } from "./dom.js";
-import { mayUse } from "./permissions.js";
+import { isServed, mayUse } from "./permissions.js";
 import { titles } from "./sidebar.js";
 import * as services from "./tabs.js";
 import { trouble } from "./view.js";
@@ -22,6 +22,12 @@ const SOURCES = {
   "Users": async () => (await api.redis(["ACL", "USERS"])).map((name) => [name, address("users", { filter: line(name) })]),
 };
 
+/** The view whose data a source lists, unless the source works in every state of the cluster. */
+const VIEWS = {
+  "ID namespaces": "ids",
+  ...Object.fromEntries(Object.entries(services).flatMap(([name, view]) => Object.keys(view.search ?? {}).map((kind) => [kind, name]))),
+};
+
 /** The sources that this user was refused. Refusals are logged, so one is enough. */
 const refused = new Set();
 
@@ -29,7 +35,7 @@ export default function search(query) {
   const wanted = query.get("q")?.trim() ?? "";
   if (wanted === "") return h("div", {}, heading("Search"), note("Type a part of a name into the search field."));
   const said = h("p", { class: "faint", role: "status" }, "Loading…");
-  const kinds = Object.keys(SOURCES).filter((kind) => !refused.has(kind));
+  const kinds = Object.keys(SOURCES).filter((kind) => !refused.has(kind) && isServed(VIEWS[kind] ?? "search"));
   const sections = kinds.map(() => h("section", { hidden: true }));
   Promise.all(kinds.map((kind, at) => fill(sections[at], kind, wanted))).then(() => {
     said.textContent = sections.every((section) => section.hidden) ? "No name contains this text." : "";

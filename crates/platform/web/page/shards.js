@@ -9,8 +9,9 @@ import { address, badge, facts, heading, listing, note } from "./widgets.js";
 const HEADS = ["shard", "bucket", "nodes", "leader", "size", "requests/s", "state"];
 
 export default function shards() {
-  const list = view(async () => {
+  const list = view(async (_, node) => {
     const [all, planned] = await Promise.all([api.shards(), api.redis(["UNDERPIN.SHARD", "PLAN"])]);
+    node.itemCount = all.length;
     const [changing, resting] = [all.filter(change), all.filter((it) => !change(it))];
     const text = (it) => `s${it.shard} ${line(it.bucket)} ${nodesOf(it)} ${change(it) ?? ""}`;
     return [
@@ -25,7 +26,7 @@ export default function shards() {
       h("h2", {}, "Shards of buckets and services"),
       listing(HEADS, [...changing, ...resting], { noun: "shard", text, row }),
     ];
-  });
+  }, { isLive: true });
   return h("div", {}, heading("Shards", lookAgain(list.again)), list);
 }
 

@@ -20,15 +20,16 @@ const KINDS = {
   "cache": ["Caches", keysOf],
 };
 
-/** The `items` that the user may see, their `meaning`, and the `failures`. */
+/** The `items` that the user may see or the `total` of all, their `meaning`, and the `failures`. */
 export const measure = (parameters = {}) => ask(`/v1/usage?${new URLSearchParams(parameters)}`);
 
 /** The size of some items, or null if one is still being counted. */
-export const total = (items) => (items.some((it) => it.bytes === null) ? null : items.reduce((sum, it) => sum + it.bytes, 0));
+const total = (items) => (items.some((it) => it.bytes === null) ? null : items.reduce((sum, it) => sum + it.bytes, 0));
 
 /** A function that makes the table cell with the size of a named thing. The figure comes later, so no list waits for it. */
 export function sizeCells(parameters) {
-  const found = measure(parameters).catch(() => ({ items: [] }))
+  const none = { items: [] };
+  const found = (mayUse("usage") ? measure(parameters).catch(() => none) : Promise.resolve(none))
     .then(({ items, meaning }) => [new Map(items.map((it) => [it.name, it.bytes])), meaning]);
   return (name) => {
     const figure = h("span", {}, "…");
@@ -47,7 +48,7 @@ export default function usage(query) {
     return [
       note(meaning),
       failures.map((it) => h("p", { class: "poor" }, `${it.kinds.map((kind) => KINDS[kind]?.[0] ?? kind).join(", ")}: ${it.reason}`)),
-      kind ? [tabs("Kind", titles, kind, (kind) => here({ kind, page: null, filter: null })), list(kind, ofKind[kind], buckets)] : note("There is nothing to show."),
+      kind ? [tabs("Kind", titles, kind, (kind) => here({ kind, page: null, filter: null })), list(kind, ofKind[kind], buckets)] : note("There is nothing that you may see."),
     ];
   });
   return h("div", {}, heading("Sizes", lookAgain(body.again)), body);

@@ -46,10 +46,12 @@ function accounts() {
 }
 
 function maker(then) {
-  const [name, password, given] = [h("input", { required: true, autocomplete: "off", autocapitalize: "off" }), passwordField(), grants()];
+  const [name, password, given] = [h("input", { required: true, autocomplete: "off", autocapitalize: "off" }), passwordField({ required: true }), grants()];
+  const none = h("input", { type: "checkbox", onchange: () => Object.assign(password, { disabled: none.checked, value: "" }) });
+  const without = h("label", { class: "check" }, none, "None: only access keys, tokens or certificates");
   const create = () => checked(setUser(name.value, ["on", ...given.rules], password.value), async () => !(await exists(name.value)),
     `The user ${line(name.value)} exists, and was left as it is. To change it, use Change in its row.`);
-  return form("Create", [label("Name", name), label("Password", password), given.nodes], create, { then });
+  return form("Create", [label("Name", name), label("Password", [password, without]), given.nodes], create, { then });
 }
 
 /** One user, whose rights and password can be changed. */
@@ -91,7 +93,7 @@ function row(name, user, again) {
   const turn = on ? "Turn off" : "Turn on";
   return [
     { data: name },
-    `${on ? "on" : "off"}${user.flags.includes("nopass") ? ", needs no password" : ""}`,
+    `${on ? "on" : "off"}${user.flags.includes("nopass") ? ", needs no password" : user.passwords.length === 0 ? ", has no password" : ""}`,
     { data: rulesOf(user) },
     h("div", { class: "row" },
       typeof name === "string" && h("a", { href: address("users", { user: name }), "aria-label": `Change ${line(name)}` }, "Change"),

@@ -7,21 +7,29 @@ import { every } from "./widgets.js";
 
 /** A view of what changes by itself is drawn again after this pause. */
 const LIVE_EVERY_MS = 2000;
+/** A list of 10,000 items is drawn again after 20 seconds. */
+const PAUSE_PER_ITEM_MS = 2;
 
 /**
- * An element with what `draw(again)` comes to. Its `again()` draws it again; the newest call counts.
- * One that `isLive` does so by itself, unless some of its text is selected.
+ * An element with what `draw(again, element)` comes to. Its `again()` draws it again; the newest call counts.
+ * One that `isLive` does so by itself, unless some of its text is selected or the user was refused. If it
+ * sets its `itemCount`, a long list is fetched less often.
  */
 export function view(draw, { isLive = false } = {}) {
   const node = h("div", { class: "view", tabindex: "-1" }, h("p", { class: "faint" }, "Loading…"));
-  let newest = 0;
+  let [newest, isRefused] = [0, false];
   node.again = async () => {
     const own = ++newest;
-    const drawn = await draw(node.again).catch(trouble);
+    isRefused = false;
+    const drawn = await draw(node.again, node).catch((error) => {
+      isRefused = api.isForbidden(error);
+      return trouble(error);
+    });
     if (own === newest) redraw(node, h("div", {}, drawn));
   };
   const isRead = () => getSelection().toString() !== "" && node.contains(getSelection().anchorNode);
-  if (isLive) every(node, LIVE_EVERY_MS, () => isRead() || node.again());
+  const pauseMs = () => Math.max(LIVE_EVERY_MS, PAUSE_PER_ITEM_MS * (node.itemCount ?? 0));
+  if (isLive) every(node, pauseMs, () => isRefused || isRead() || node.again());
   else node.again();
   return node;
 }

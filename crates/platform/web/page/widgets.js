@@ -52,11 +52,11 @@ export const facts = (pairs, kind = "facts") => h("dl", { class: kind },
 /** A state in a color; `tone` is good, poor, bad or faint. */
 export const badge = (text, tone) => h("span", { class: `badge ${tone}` }, text);
 
-/** Calls `refresh` now, and then after each pause for as long as `node` is on the page. */
+/** Calls `refresh` now, and then after each pause of `pauseMs()` for as long as `node` is on the page. */
 export async function every(node, pauseMs, refresh) {
   do {
     if (!document.hidden) await refresh();
-    await new Promise((wake) => setTimeout(wake, pauseMs));
+    await new Promise((wake) => setTimeout(wake, pauseMs()));
   } while (node.isConnected);
 }
 

@@ -67,7 +67,7 @@ mod watch;
 pub use closed::unless_closed;
 pub use password::LoginQueues;
 pub use permissions::Permissions;
-pub use problems::{Check, Problem, problem};
+pub use problems::{Check, Problem, Severity, problem};
 pub use session::{Session, Sessions};
 pub use upkeep::Certificates;
 
@@ -166,6 +166,13 @@ pub(crate) struct Site {
     files: page::Files,
     service_metrics: kit::metrics::Registry,
     context: Option<kit::Context>,
+}
+
+impl Site {
+    /// Whether the cluster serves clients, and why not.
+    fn state(&self) -> kit::standby::State {
+        self.context.as_ref().map(|it| it.gate().state()).unwrap_or_default()
+    }
 }
 
 /// Where a request comes from.

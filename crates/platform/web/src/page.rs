@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 34] = [
+const FILES: &[(&str, &str)] = &[
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -54,6 +54,7 @@ const FILES: [(&str, &str); 34] = [
     ("grants.js", include_str!("../page/grants.js")),
     ("health.js", include_str!("../page/health.js")),
     ("permissions.js", include_str!("../page/permissions.js")),
+    ("footer.js", include_str!("../page/footer.js")),
     ("place.js", include_str!("../page/place.js")),
 ];
 

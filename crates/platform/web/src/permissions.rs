@@ -3,7 +3,7 @@
 //! ```text
 //! curl localhost:7480/v1/permissions -u ann -H 'Content-Type: application/json' \
 //!     -d '[["GET", "app:1"], ["GET", "other"], ["ACL", "USERS"]]'
-//! {"administrator":false,"commands":["allowed","other keys","refused"],"rules":["~app:*"]}
+//! {"administrator":false,"commands":["allowed","other keys","refused"],"rules":["~app:*"],…}
 //! ```
 //!
 //! No command runs, and no refusal is logged.
@@ -55,6 +55,8 @@ pub(crate) async fn show(
     let text = Vec::from_iter(texts).join(&b' ');
     Ok(json_response(&json!({
         "administrator": user.is_administrator(),
+        "state": site.state().name(),
+        "metrics_need_login": site.metrics_need_login,
         "commands": Vec::from_iter(verdicts),
         "rules": Vec::from_iter(String::from_utf8_lossy(&text).split(' ').filter(|it| !it.is_empty())),
     })))

@@ -16,10 +16,57 @@ const SLEW_FACTOR: u64 = 125;
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
-    /// Requests fail of it; otherwise the cluster is only worse off than it could be.
-    not_bad: bool,
+    severity: Severity,
     what: String,
     help: String,
+    headline: Option<&'static str>,
+}
+
+/// How much a problem matters. The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Requests fail because of it.
+    Failing,
+    /// No request fails because of it, but an operator must act now.
+    Urgent,
+    /// The cluster is worse off than it could be.
+    Warning,
+    /// It is intended, and an operator should know of it.
+    Notice,
+}
+
+impl Severity {
+    fn name(self) -> &'static str {
+        match self {
+            Severity::Failing => "failing",
+            Severity::Urgent => "urgent",
+            Severity::Warning => "warning",
+            Severity::Notice => "notice",
+        }
+    }
+}
+
+impl Problem {
+    /// A problem with its remedy.
+    pub fn new(severity: Severity, what: impl Into<String>, help: impl Into<String>) -> Problem {
+        Problem { severity, what: what.into(), help: help.into(), headline: None }
+    }
+
+    /// Adds the few words with which the web page's header names it.
+    #[must_use]
+    pub fn with_headline(self, headline: &'static str) -> Problem {
+        Problem { headline: Some(headline), ..self }
+    }
+
+    fn describe(&self) -> Value {
+        json!({
+            "bad": self.severity <= Severity::Urgent,
+            "severity": self.severity.name(),
+            "headline": self.headline,
+            "what": self.what,
+            "do": self.help,
+        })
+    }
 }
 
 /// Finds problems whenever the status is asked for.
@@ -28,9 +75,9 @@ pub trait Check: std::fmt::Debug + Send + Sync {
     fn problems(&self) -> kit::handle::Later<Vec<Problem>>;
 }
 
-/// A problem with its remedy. It is `bad` if requests fail because of it.
+/// A problem with its remedy. It is `bad` if requests fail because of it, and otherwise a warning.
 pub fn problem(bad: bool, what: impl Into<String>, help: impl Into<String>) -> Problem {
-    Problem { not_bad: !bad, what: what.into(), help: help.into() }
+    Problem::new(if bad { Severity::Failing } else { Severity::Warning }, what, help)
 }
 
 /// What one node shows.
@@ -77,11 +124,12 @@ pub(crate) fn find(node: NodeId, status: Option<&Status>, links: &[LinkStatus]) 
         let what = format!("a table file of {} is damaged", peer.node);
         let help = "its log names the file. The node stops when it reads the damage, so run \
                     \"underpin node rebuild\" on it now, or restore a backup if it is the only one";
-        problem(true, what, help)
+        Problem::new(Severity::Urgent, what, help).with_headline("A table file is damaged")
     }));
     if status.disk.pressure >= 100 {
         let what = format!("the disk of {node} does not keep up, so writes wait");
-        found.push(problem(true, what, "write less at a time, or give it a faster disk"));
+        let help = "write less at a time, or give it a faster disk";
+        found.push(Problem::new(Severity::Urgent, what, help).with_headline("Writes are waiting"));
     }
     found
 }
@@ -126,8 +174,7 @@ fn of_shard(shard: &ShardStatus, quorum: bool) -> Option<Problem> {
 pub(crate) fn merged(mut found: Vec<Problem>) -> Vec<Value> {
     found.sort();
     found.dedup_by(|one, other| one.what == other.what);
-    let told = |one: &Problem| json!({ "bad": !one.not_bad, "what": one.what, "do": one.help });
-    found.iter().map(told).collect()
+    found.iter().map(Problem::describe).collect()
 }
 
 #[cfg(test)]

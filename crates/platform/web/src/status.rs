@@ -1,9 +1,9 @@
 //! `GET /v1/status`: the cluster at a glance, as the nodes of this process see it.
 //!
 //! ```json
-//! {"now_ms": 176…,
+//! {"now_ms": 176…, "state": "open",
 //!  "nodes": [{"node": 1, "status": {…}, "links": [{"peer": 2, "kind": "normal", "up": true, …}]}],
-//!  "problems": [{"bad": true, "what": "n3 is down", "do": "start it again: …"}],
+//!  "problems": [{"severity": "warning", "what": "n3 is down", "do": "start it again: …", …}],
 //!  "history": [{"at_ms": 176…, "requests": 1200, …}]}
 //! ```
 //!
@@ -71,6 +71,7 @@ pub(crate) async fn status(
     let after = query.get("after").and_then(|after| after.parse().ok()).unwrap_or(0);
     Ok(json_response(&json!({
         "now_ms": now_ms(),
+        "state": site.state().name(),
         "nodes": nodes,
         "problems": problems::merged(found),
         "history": site.history.after(after),

@@ -9,7 +9,7 @@
 //! | `progress/ID` | `current_ms`, before which the archive has everything |
 //! | `damage/ID` | the flaw that an archiver has found within the last day |
 
-use crate::problems::{Problem, problem};
+use crate::problems::{Problem, Severity, problem};
 use crate::status::now_ms;
 use kit::cli::units::duration;
 use kit::handle::db::{Database, Error, Range};
@@ -167,18 +167,24 @@ impl Archive {
             }
         };
         let is_stale = self.age_ms.is_some_and(|ms| ms > stale_ms);
+        let lagging = |what: String, help: &str| match is_stale {
+            true => {
+                Problem::new(Severity::Urgent, what, help).with_headline("The archive is behind")
+            }
+            false => problem(false, what, help),
+        };
         let mut found = Vec::new();
         if !self.is_active && (!is_once || is_stale) {
             let what = format!("no archiver writes the archive {location}; {age}");
             let help = "start one: underpin archive run. If the archive is no longer wanted: \
                         underpin archive forget";
-            found.push(problem(is_stale, what, help));
+            found.push(lagging(what, help));
         } else if let Some(why) = self.archiver["failure"]["what"].as_str() {
             let what = format!("the archiver of {location} fails ({why}); {age}");
-            found.push(problem(is_stale, what, "remove the cause, and it goes on by itself"));
+            found.push(lagging(what, "remove the cause, and it goes on by itself"));
         } else if is_stale {
             let what = format!("the archive {location} is behind; {age}");
-            found.push(problem(true, what, "read the archiver's log"));
+            found.push(lagging(what, "read the archiver's log"));
         }
         found.extend(self.damage.as_ref().map(|flaw| {
             let what = format!("in the archive {location}, {flaw}");

@@ -1,8 +1,8 @@
-// Adding to a bucket: uploads, each with its progress and its outcome, and folders.
+// Adding to a bucket: uploads, each with its progress and its outcome, and folders, which can also be deleted.
 
-import { form, quoted } from "./action.js";
+import { button, form, quoted } from "./action.js";
 import { h, label, line, table } from "./dom.js";
-import { put, s3, s3api, url } from "./files-s3.js";
+import { all, decoded, put, read, s3, s3api, text, url } from "./files-s3.js";
 import { counted, size } from "./format.js";
 import { address, badge, go } from "./widgets.js";
 
@@ -46,4 +46,21 @@ export function folderMaker(bucket, prefix) {
   const key = () => `${prefix}${name.value}/`;
   const plan = () => ({ cli: s3api("put-object", { bucket, key: key() }), run: () => s3("PUT", bucket, { key: key(), body: "" }) });
   return form("Create folder", [label("Folder", name)], plan, { then: () => go(address("files", { bucket, prefix: key() })) });
+}
+
+/** Deletes the object that stands for a folder. Any other object below it would keep the folder in place. */
+export function folderRemover(bucket, key) {
+  const ensureEmpty = async () => {
+    // A page may have no keys although more follow, if it has passed over many delete markers.
+    for (let token = null; token !== "";) {
+      const page = await read(bucket, { "list-type": 2, "encoding-type": "url", "max-keys": 2, "continuation-token": token, prefix: key });
+      if (all(page, "Contents").some((entry) => decoded(entry, "Key") !== key)) {
+        throw new Error(`The folder is not empty. Delete its objects first, or all at once with: underpin fs rm --recursive ${url(bucket, key)}`);
+      }
+      token = text(page, "NextContinuationToken");
+    }
+  };
+  const plan = () => ({ cli: s3api("delete-object", { bucket, key }), run: () => ensureEmpty().then(() => s3("DELETE", bucket, { key })) });
+  const confirm = () => ensureEmpty().then(() => `Delete the empty folder ${line(key)}?`);
+  return button("Delete", plan, { confirm, then: () => go(address("files", { bucket, prefix: key.replace(/[^/]*\/$/, "") })) });
 }

@@ -1,12 +1,12 @@
 // The Files tab: buckets and their objects, with the capacity and the state of repair.
 
 import { button, form } from "./action.js";
-import { ask } from "./api.js";
+import { ask, isForbidden } from "./api.js";
 import { h, label, line, table } from "./dom.js";
 import { settings } from "./files-bucket.js";
 import { sharer } from "./files-link.js";
 import { PAGE_KEYS, all, decoded, download, link, read, s3, text, url } from "./files-s3.js";
-import { folderMaker, uploader } from "./files-upload.js";
+import { folderMaker, folderRemover, uploader } from "./files-upload.js";
 import { emptiness, uploads, versions } from "./files-versions.js";
 import { size, utc } from "./format.js";
 import { mayIn } from "./permissions.js";
@@ -40,12 +40,12 @@ async function overview(again) {
     listing(["bucket", "size", "created", "actions"], found, { noun: "bucket", text: (it) => it.bucket, row }),
     form("Create bucket", [label("Name", name)], create, { then: again }),
     // Asking for the status starts the store's background tasks, which an unused store spares.
-    found.length > 0 && mayIn("files", "status") && view(capacity),
+    found.length > 0 && mayIn("files", "status") && view(capacity, { isLive: true }),
   ];
 }
 
 async function capacity() {
-  const status = await ask("/v1/files/status").catch((error) => error);
+  const status = await ask("/v1/files/status").catch((error) => (isForbidden(error) ? Promise.reject(error) : error));
   if (status instanceof Error) return note(status.message);
   const rows = status.nodes.map((node) => [
     `n${node.id}`,
@@ -124,7 +124,7 @@ function object(bucket, prefix, entry, again) {
       h("a", { href: address("files", { bucket, prefix, find: name, part: "versions" }) }, "Versions"),
       h("a", { href: address("files", { bucket, prefix, share: key }) }, "Share"),
       download(bucket, key),
-      button("Delete", remove, { confirm: () => deletion(bucket, key), then: again })),
+      name === "" ? folderRemover(bucket, key) : button("Delete", remove, { confirm: () => deletion(bucket, key), then: again })),
   ];
 }
 

@@ -7,7 +7,7 @@ import { Refused, ask, call } from "./api.js";
 import { h, line, table } from "./dom.js";
 import { duration, short, utc } from "./format.js";
 import { mayIn } from "./permissions.js";
-import { keep, kept } from "./place.js";
+import { Draft } from "./sql-draft.js";
 import { replication } from "./sql-replication.js";
 import { sizeCells } from "./usage.js";
 import { lookAgain, trouble, view } from "./view.js";
@@ -30,10 +30,9 @@ const ORDERS = {
 };
 const DIGESTS = "performance_schema.events_statements_summary_by_digest";
 const STATEMENTS_MAX = 500;
-const HISTORY_MAX = 50;
-/** As in the history of MySQL's client, a text that may have a password is not kept. */
-const SECRET = /identified|password/i;
-const EXPLAINABLE = /^[\s(]*(select|with|table|insert|replace|update|delete)\b/i;
+const SYNTAX_ERROR = 1064;
+/** Comments may come first, except for those that the server executes. */
+const EXPLAINABLE = /^(?:[\s(]|(?:#|--(?=\s))[^\n]*\n|\/\*(?!M?!)(?:[^*]|\*(?!\/))*\*\/)*(?:select|with|table|values|insert|replace|update|delete)\b/i;
 
 const quoted = (name) => `\`${name.replaceAll("`", "``")}\``;
 /** A text as an expression, which means the same in every sql_mode. */
@@ -109,15 +108,19 @@ async function schemas(database, name) {
 }
 
 function consoleOf(database) {
-  const saved = kept("sql") ?? { text: "", database: "", history: [] };
+  const draft = new Draft();
+  const { saved } = draft;
   const text = h("textarea", { rows: 6, class: "large", required: true, spellcheck: "false", "aria-label": "Statements" }, saved.text);
   const name = h("input", { value: database || saved.database, placeholder: "database", "aria-label": "Database" });
-  const [output, earlier] = [h("div", { role: "status" }), h("div", { class: "sql-history" })];
-  const save = () => keep("sql", { text: SECRET.test(text.value) ? "" : text.value, database: name.value, history: saved.history });
+  const [output, earlier] = [h("div", { role: "status" }, saved.loss && h("p", { class: "poor" }, saved.loss)), h("div", { class: "sql-history" })];
   name.addEventListener("input", () => remember({ database: name.value }));
-  const recall = (entry) => h("li", {}, h("button", { type: "button", class: "mono", onclick: () => {
-    [text.value, name.value] = [entry.text, entry.database];
+  const use = (database) => {
+    name.value = database;
     name.dispatchEvent(new Event("input", { bubbles: true }));
+  };
+  const recall = (entry) => h("li", {}, h("button", { type: "button", class: "mono", onclick: () => {
+    text.value = entry.text;
+    use(entry.database);
     text.focus();
   } }, abridged(entry.text)));
   const drawHistory = () => earlier.replaceChildren(...(saved.history.length > 0 ? [h("h2", {}, "History"), h("ol", {}, saved.history.map(recall))] : []));
@@ -138,18 +141,22 @@ function consoleOf(database) {
   const onsubmit = (event) => {
     event.preventDefault();
     const entry = { text: text.value, database: name.value };
-    if (!SECRET.test(entry.text)) saved.history = [entry, ...saved.history.filter((it) => it.text !== entry.text)].slice(0, HISTORY_MAX);
-    save();
+    draft.record(entry.text, entry.database);
     drawHistory();
-    perform(async (signal) => shown(await send(entry.text, entry.database, signal)));
+    perform(async (signal) => {
+      const answer = await send(entry.text, entry.database, signal);
+      // USE and DROP DATABASE change the database of the next run.
+      if (name.isConnected && name.value === entry.database) use(answer.database ?? "");
+      return shown(answer, entry.text.trim().includes("\n"));
+    });
   };
   drawHistory();
-  const hint = h("span", { class: "faint" }, "Each run is one session. A transaction that it leaves open is rolled back.");
-  return [h("form", { onsubmit, oninput: save, class: "sql-console" }, text, h("div", { class: "row" }, name, run, explain, stop, hint)), output, earlier];
+  const hint = h("span", { class: "faint" }, "Each run is one session. Only its database lasts: its variables end, and an open transaction is rolled back.");
+  return [h("form", { onsubmit, oninput: () => draft.save(text.value, name.value), class: "sql-console" }, text, h("div", { class: "row" }, name, run, explain, stop, hint)), output, earlier];
 }
 
-/** The elements for the results of an answer, and for its error. */
-function shown({ results, error }) {
+/** The elements for the results of an answer, and for its error. The message of a syntax error has its own line. */
+function shown({ results, error }, hasLines = false) {
   const cell = (value) => (value === null ? h("span", { class: "faint" }, "NULL") : { data: value });
   const elements = results.flatMap((result) => [
     result.columns
@@ -157,7 +164,9 @@ function shown({ results, error }) {
       : h("p", {}, `OK, affected rows: ${result.affected_rows}`),
     ...result.warnings.map(warningOf),
   ]);
-  return error ? [...elements, trouble(new Error(`Error ${error.code}: ${error.message}`))] : elements;
+  if (!error) return elements;
+  const place = hasLines && error.line && error.code !== SYNTAX_ERROR ? ` (in the statement at line ${error.line})` : "";
+  return [...elements, trouble(new Error(`Error ${error.code}: ${error.message}${place}`))];
 }
 
 /** The plan of one statement. PREPARE refuses a second one, so no text can make this run anything. */
@@ -207,12 +216,12 @@ async function statement(digest, database) {
   ];
 }
 
-/** A button that ends a session's statement or the session; `what` is QUERY or CONNECTION. */
-function killer(what, id, then) {
+/** A button that ends a session's statement or the session; `what` is QUERY or CONNECTION, and `subject` the statement. */
+function killer(what, id, subject, then) {
   const text = `KILL ${what} ${BigInt(id)}`;
   const [name, confirm] = what === "QUERY" ? ["End statement", `End the statement of session ${id}?`]
     : ["End session", `End the session ${id}? Its open transaction is rolled back.`];
-  return button(name, () => ({ cli: `underpin sql ${shellWord(text)}`, run: () => resultsOf(text) }), { label: `${name} ${id}`, confirm, then });
+  return button(name, () => ({ cli: `underpin sql ${shellWord(text)}`, run: () => resultsOf(text) }), { label: `${name} ${id}`, confirm, subject, then });
 }
 
 async function sessions(again) {
@@ -220,7 +229,7 @@ async function sessions(again) {
     WHERE ID <> CONNECTION_ID() ORDER BY COMMAND = 'Sleep', TIME DESC`);
   const row = (it) => [
     it.ID, line(it.USER), it.HOST, it.DB && line(it.DB), it.STATE || it.COMMAND, `${it.TIME} s`, { data: it.INFO ?? "" },
-    h("div", { class: "row" }, it.INFO !== null && killer("QUERY", it.ID, again), killer("CONNECTION", it.ID, again)),
+    h("div", { class: "row" }, it.INFO !== null && killer("QUERY", it.ID, it.INFO, again), killer("CONNECTION", it.ID, it.INFO, again)),
   ];
   return [warnings, listing(["session", "user", "client", "database", "state", "for", "statement", ""], found,
     { noun: "session", text: (it) => Object.values(it).join(" "), row })];
@@ -229,18 +238,19 @@ async function sessions(again) {
 async function lockWaits(again) {
   const [[waits, warnings], [pending]] = await Promise.all([
     select("SELECT * FROM sys.innodb_lock_waits ORDER BY wait_age_secs DESC"),
-    select(`SELECT OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME, LOCK_TYPE, LOCK_STATUS, PROCESSLIST_ID
+    select(`SELECT OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME, LOCK_TYPE, LOCK_STATUS, PROCESSLIST_ID, PROCESSLIST_INFO
       FROM performance_schema.metadata_locks LEFT JOIN performance_schema.threads ON THREAD_ID = OWNER_THREAD_ID`),
   ]);
-  const ender = (id) => Number(id) > 0 && killer("CONNECTION", id, again);
+  const ender = (id, statement) => Number(id) > 0 && killer("CONNECTION", id, statement, again);
   const rowWaits = waits.map((it) => [
     it.waiting_pid, `${it.wait_age_secs} s`, { data: it.waiting_query ?? "" }, { data: it.locked_table },
-    it.blocking_pid, { data: it.blocking_query ?? "(idle in a transaction)" }, ender(it.blocking_pid),
+    it.blocking_pid, { data: it.blocking_query ?? "(idle in a transaction)" }, ender(it.blocking_pid, it.blocking_query),
   ]);
   const objectOf = (it) => [it.OBJECT_SCHEMA, it.OBJECT_NAME].filter(Boolean).join(".");
   const wanted = new Set(pending.filter((it) => it.LOCK_STATUS === "PENDING").map(objectOf));
   const contended = pending.filter((it) => wanted.has(objectOf(it))).map((it) =>
-    [{ data: objectOf(it) }, it.OBJECT_TYPE, it.LOCK_TYPE, it.LOCK_STATUS === "PENDING" ? "waits" : "holds", it.PROCESSLIST_ID, ender(it.PROCESSLIST_ID)]);
+    [{ data: objectOf(it) }, it.OBJECT_TYPE, it.LOCK_TYPE, it.LOCK_STATUS === "PENDING" ? "waits" : "holds", it.PROCESSLIST_ID,
+      ender(it.PROCESSLIST_ID, it.PROCESSLIST_INFO)]);
   return [
     warnings,
     h("h2", {}, "Rows"),

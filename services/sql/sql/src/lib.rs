@@ -88,6 +88,7 @@ pub const SERVICE: Service = Service {
         title: "SQL",
         files: &[
             ("sql.js", include_str!("../page/sql.js")),
+            ("sql-draft.js", include_str!("../page/sql-draft.js")),
             ("sql-replication.js", include_str!("../page/sql-replication.js")),
             ("sql.css", include_str!("../page/sql.css")),
         ],

@@ -63,16 +63,16 @@ async function held(place, state, again) {
   const { topic } = place;
   const query = new URLSearchParams({ state, after: place[state] ?? "" });
   const page = await call(`${path(topic)}/held?${query}`);
-  const action = (name, verb, id, confirm) => button(name, () => ({
-    cli: `underpin message ${verb} -- ${quoted(topic)} ${id}`,
-    run: () => call(`${path(topic)}/held/${id}/${verb}`, {}),
-  }), { confirm, then: again });
+  const action = (name, verb, message, confirm) => button(name, () => ({
+    cli: `underpin message ${verb} -- ${quoted(topic)} ${message.id}`,
+    run: () => call(`${path(topic)}/held/${message.id}/${verb}`, {}),
+  }), { confirm, subject: body(message).data, then: again });
   const rows = page.messages.map((it) => [
     { data: it.key ?? "" }, body(it), time(it.due_ms), it.checks,
     h("div", { class: "row" },
-      state !== "delayed" && action("Check again", "check", it.id),
-      action("Commit", "commit", it.id, "Deliver this message now?"),
-      action("Drop", "rollback", it.id, "Drop this message for good?")),
+      state !== "delayed" && action("Check again", "check", it),
+      action("Commit", "commit", it, "Deliver this message now?"),
+      action("Drop", "rollback", it, "Drop this message for good?")),
   ]);
   return [
     h("h2", {}, `${state[0].toUpperCase()}${state.slice(1)} messages`),
@@ -84,15 +84,15 @@ async function held(place, state, again) {
 async function deadLetters({ topic, group, after = "" }, again) {
   const target = `${path(topic)}/groups/${encodeURIComponent(group)}/dead`;
   const page = await call(`${target}?${new URLSearchParams({ after })}`);
-  const action = (name, id, confirm) => button(name, () => ({
-    cli: `underpin message ${name.toLowerCase()} -- ${quoted(topic)} ${quoted(group)} ${id}`,
-    run: () => call(target, { ids: [id], replay: name === "Replay" }),
-  }), { confirm, then: again });
+  const action = (name, message, confirm) => button(name, () => ({
+    cli: `underpin message ${name.toLowerCase()} -- ${quoted(topic)} ${quoted(group)} ${message.id}`,
+    run: () => call(target, { ids: [message.id], replay: name === "Replay" }),
+  }), { confirm, subject: body(message).data, then: again });
   const rows = page.messages.map((it) => [
     it.id, { data: it.key ?? "" }, body(it), it.attempts, time(it.died_ms),
     h("div", { class: "row" },
-      action("Replay", it.id),
-      action("Discard", it.id, "Take it off the list?")),
+      action("Replay", it),
+      action("Discard", it, "Take it off the list?")),
   ]);
   return [
     h("p", {}, link({ topic }, topic)),

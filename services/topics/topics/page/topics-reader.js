@@ -19,6 +19,8 @@ export class Reader {
   /** The records of the page, in the order in which they are shown. */
   shown = [];
   scanned = 0;
+  /** A text with which `begin` finds this page again: the direction in which it was read, and from which offsets. */
+  bookmark = null;
 
   constructor(topic, search) {
     this.path = topicPath(topic);
@@ -28,8 +30,14 @@ export class Reader {
     this.cursors = search.logs.map(({ partition, start, stable }) => ({ partition, start, stable, low: stable, high: stable }));
   }
 
-  /** Reads the first page. Like `turn` and `follow`, it resolves to whether the page has changed. */
-  async begin() {
+  /** Reads the page of a bookmark, or the first one. Like `turn` and `follow`, it resolves to whether the page has changed. */
+  async begin(bookmark) {
+    const [, way, edges] = /^(older|newer)((?:-\d+)+)$/.exec(bookmark) ?? [];
+    if (way) {
+      const offsets = edges.slice(1).split("-").map(Number);
+      this.cursors.forEach((it, at) => moveTo(it, offsets[at] ?? 0));
+      return this.turn(way === "newer" ? 1 : -1);
+    }
     if (this.isNewestFirst) return this.turn(-1);
     const { start, position } = this.search;
     const first = async (cursor) => {
@@ -37,7 +45,7 @@ export class Reader {
       const { records, next } = await this.#fetch(cursor, `time_ms=${timeOf(position)}`, 1);
       return records[0]?.offset ?? next;
     };
-    await Promise.all(this.cursors.map(async (it) => (it.low = it.high = Math.min(it.stable, Math.max(it.start, await first(it))))));
+    await Promise.all(this.cursors.map(async (it) => moveTo(it, await first(it))));
     return this.turn(1);
   }
 
@@ -48,12 +56,15 @@ export class Reader {
 
   /** Goes to the page of newer records (1), or to that of older ones (-1). */
   async turn(direction) {
+    const bookmark = [direction > 0 ? "newer" : "older", ...this.cursors.map((it) => (direction > 0 ? it.high : it.low))].join("-");
     const runs = await Promise.all(this.cursors.map((it) => (direction > 0 ? this.#after(it) : this.#before(it, it.low, it.start))));
     const page = merged(runs, direction);
     this.shown = this.isNewestFirst === (direction > 0) ? page.reverse() : page;
     this.cursors.forEach((it, at) => {
       [it.low, it.high] = direction > 0 ? [it.high, edge(runs[at], 1)] : [edge(runs[at], -1), it.low];
     });
+    // The page of the newest records moves on with the topic.
+    this.bookmark = this.isNewestFirst && !this.hasMore(1) ? null : bookmark;
     return true;
   }
 
@@ -124,6 +135,11 @@ export class Reader {
   #fetch({ partition }, from, limit) {
     return call(`${this.path}/partitions/${partition}/records?${from}&limit=${limit}`, undefined, "GET", { reviver: withAllDigits });
   }
+}
+
+/** Makes a cursor's page empty, and puts it at the nearest offset that its partition has. */
+function moveTo(cursor, offset) {
+  cursor.low = cursor.high = Math.min(cursor.stable, Math.max(cursor.start, offset));
 }
 
 /** Takes a page out of the runs, merged by time. Each partition keeps the order of its offsets. */

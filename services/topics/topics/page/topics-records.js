@@ -7,7 +7,7 @@ import { counted } from "./format.js";
 import { link, positionField, topicPath } from "./topics-api.js";
 import { Reader } from "./topics-reader.js";
 import { trouble } from "./view.js";
-import { choice, every, go, here, note, remember } from "./widgets.js";
+import { choice, current, every, go, here, note, remember } from "./widgets.js";
 
 const STARTS = { newest: "The newest records", earliest: "The earliest record", offset: "An offset", time: "A time" };
 /** A topic with more partitions is read one partition at a time. */
@@ -23,15 +23,21 @@ function searchOf(topic, query) {
   return { logs: only ? [only] : topic.logs, partition: only ? only.partition : "", start, position: query.get(start), filter: query.get("filter") ?? "" };
 }
 
-export function records(topic, query) {
+export function records(topic) {
+  // Turning a page changes the address, so Refresh must read it again.
+  const [, query] = current();
   const search = searchOf(topic, query);
   const reader = new Reader(topic.name, search);
   const [body, said] = [h("div"), h("span", { class: "faint", role: "status" }, "Loading…")];
-  const follow = h("input", { type: "checkbox", checked: query.has("follow"), onchange: () => remember({ follow: follow.checked ? 1 : null }) });
+  const follow = h("input", { type: "checkbox", checked: query.has("follow"), onchange: () => remember({ follow: follow.checked ? 1 : null, page: null }) });
   const turner = (name, direction) => {
     const onclick = () => {
       if (follow.checked) follow.click();
-      show(() => reader.turn(direction));
+      show(async () => {
+        await reader.turn(direction);
+        if (body.isConnected) remember({ page: reader.bookmark });
+        return true;
+      });
     };
     return Object.assign(h("button", { type: "button", hidden: true, onclick }, name), { direction });
   };
@@ -53,8 +59,8 @@ export function records(topic, query) {
     }
     isBusy = false;
   };
-  show(() => reader.begin());
-  if (reader.isNewestFirst) every(body, FOLLOW_EVERY_MS, () => follow.checked && show(() => reader.follow()));
+  show(() => reader.begin(query.get("page")));
+  if (reader.isNewestFirst) every(body, () => FOLLOW_EVERY_MS, () => follow.checked && show(() => reader.follow()));
   return [
     finder(topic, search),
     h("div", { class: "row" }, reader.isNewestFirst && h("label", { class: "check" }, follow, "Follow"), turners, said),
@@ -72,7 +78,7 @@ function finder(topic, search) {
     event.preventDefault();
     const at = (kind) => (start.value === kind ? position.value : null);
     const from = start.value === "earliest" ? "earliest" : null;
-    go(here({ partition: partition.value, from, offset: at("offset"), time: at("time"), filter: filter.value }));
+    go(here({ partition: partition.value, from, offset: at("offset"), time: at("time"), filter: filter.value, page: null }));
   };
   return h("form", { onsubmit }, label("Partition", partition), label("Start at", start), positionLabel, label("Filter", filter, "wide"),
     h("button", { class: "main" }, "Show"));

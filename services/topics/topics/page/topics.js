@@ -86,18 +86,20 @@ async function topic(query, again) {
     chart,
     tabs("Topic", PARTS, part, (part) => address("topics", { topic: name, part, range: query.get("range") })),
     part === "produce" ? producer(found)
-      : part === "partitions" ? partitionList(found)
+      : part === "partitions" ? partitionList(name)
         : part === "groups" ? groupList(name)
-          : part === "configuration" ? settings(found, again) : records(found, query),
+          : part === "configuration" ? settings(found, again) : records(found),
   ];
 }
 
-function partitionList({ name, logs }) {
+const partitionList = (name) => view(async (_, node) => {
+  const { logs } = await call(topicPath(name));
+  node.itemCount = logs.length;
   return paged(["partition", "start", "stable", "end", "size", "leader", "nodes"], logs.map((one) => [
     link({ topic: name, partition: one.partition }, one.partition),
     one.start, one.stable, one.end, size(one.bytes), one.leader && `n${one.leader}`, one.nodes.map((node) => `n${node}`).join(" "),
   ]));
-}
+}, { isLive: true });
 
 function settings({ name, config, partitions }, then) {
   const [key, value] = [h("input", { required: true, placeholder: "retention.ms" }), h("input", { placeholder: "the default" })];

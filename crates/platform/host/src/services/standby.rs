@@ -31,9 +31,11 @@ use std::{fs, io};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use web::{Problem, problem};
+use web::{Problem, Severity, problem};
 
 const KEY: &str = "state";
+/// The key that a follower keeps alive while it runs. It expires a few seconds after the last renewal.
+const FOLLOWER_LEASE: &str = "lease/restore";
 const FILE: &str = "closed";
 const PERIOD: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -127,13 +129,13 @@ impl Keeper {
     /// Reads the state, and returns once no client of this node is served against it.
     async fn read(&self) -> Result<State, Error> {
         let (_alone, db) = (self.reading.lock().await, self.context.database());
-        let rows = db.get_many(&BUCKET, [KEY, PROGRESS]).await?;
+        let rows = db.get_many(&BUCKET, [KEY, PROGRESS, FOLLOWER_LEASE]).await?;
         let state = decode(rows[0].as_ref().map(|row| &row.value));
         if state != self.switches.gate.state() {
             self.obey(state).await;
         }
         let progress = rows[1].as_ref().and_then(|row| serde_json::from_slice(&row.value).ok());
-        self.report(state, &progress.unwrap_or_default());
+        self.report(state, &progress.unwrap_or_default(), rows[2].is_some());
         Ok(state)
     }
 
@@ -163,7 +165,7 @@ impl Keeper {
         fs::File::open(directory)?.sync_all()
     }
 
-    fn report(&self, state: State, progress: &Value) {
+    fn report(&self, state: State, progress: &Value, has_follower: bool) {
         let location = progress["location"].as_str().unwrap_or("an archive");
         let now_ms = super::wall_clock().as_millis() as u64;
         let lag_ms = progress["point"]["began_ms"].as_u64().map(|ms| now_ms.saturating_sub(ms));
@@ -175,20 +177,25 @@ impl Keeper {
         let mut found = Vec::from_iter(match state {
             State::Open => None,
             State::Standby => Some(describe_standby(location, lag_ms)),
-            State::Promoting | State::Opening => Some(problem(
-                true,
-                "this standby is being promoted, and serves no clients yet",
-                "if the command has stopped, repeat it: underpin standby promote",
-            )),
-            State::Fenced => Some(problem(
-                true,
-                "this cluster is fenced for a standby to take its place, and serves no clients",
-                "send them to the new primary. If there is none: underpin standby unfence",
-            )),
+            State::Promoting | State::Opening => Some(
+                problem(
+                    true,
+                    "this standby is being promoted, and serves no clients yet",
+                    "if the command has stopped, repeat it: underpin standby promote",
+                )
+                .with_headline("Serves no clients yet"),
+            ),
+            State::Fenced => Some(
+                problem(
+                    true,
+                    "this cluster is fenced for a standby to take its place, and serves no clients",
+                    "send them to the new primary. If there is none: underpin standby unfence",
+                )
+                .with_headline("Serves no clients"),
+            ),
         });
-        if let (State::Standby, Some(why)) = (state, progress["failure"].as_str()) {
-            let help = "remove the cause, and it goes on by itself";
-            found.push(problem(false, format!("the standby's follower fails: {why}"), help));
+        if state == State::Standby {
+            found.extend(describe_follower(progress, has_follower));
         }
         let stale = progress["stale"].as_array().filter(|_| state == State::Standby);
         found.extend(stale.into_iter().flatten().filter_map(Value::as_str).map(|key| {
@@ -248,12 +255,33 @@ fn describe_standby(location: &str, lag_ms: Option<u64>) -> Problem {
         None => format!("this cluster is a standby of {location}, and has no whole point yet"),
     };
     match lag_ms {
-        None => problem(false, what, "keep `underpin standby follow` running"),
+        None => problem(false, what, "keep `underpin standby follow` running")
+            .with_headline("No whole point yet"),
         Some(LAG_MS_MAX..) => {
-            problem(true, what, "check the archiver, and `underpin standby follow`")
+            let help = "check the archiver, and `underpin standby follow`";
+            Problem::new(Severity::Urgent, what, help).with_headline("Far behind")
         }
-        Some(_) => problem(false, what, "it serves clients after: underpin standby promote"),
+        Some(_) => {
+            let help = "it serves clients after: underpin standby promote";
+            Problem::new(Severity::Notice, what, help).with_headline("Following")
+        }
     }
+}
+
+/// A first follower closes the cluster before it takes its lease, and stores its progress after that.
+fn describe_follower(progress: &Value, is_running: bool) -> Option<Problem> {
+    let failure = progress["failure"].as_str();
+    if !is_running && !progress.is_null() {
+        let last = failure.map(|why| format!(" (its last attempt failed: {why})"));
+        let what =
+            format!("no follower runs{}, so this standby falls behind", last.unwrap_or_default());
+        let help = "start it again: underpin standby follow. After a switchover, or if the primary \
+                    is lost: underpin standby promote";
+        return Some(Problem::new(Severity::Urgent, what, help).with_headline("No follower runs"));
+    }
+    let what = format!("the standby's follower fails: {}", failure?);
+    let help = "remove the cause, and it goes on by itself";
+    Some(problem(false, what, help).with_headline("The follower fails"))
 }
 
 /// A state of a later release does not open the cluster.

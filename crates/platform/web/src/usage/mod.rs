@@ -7,14 +7,18 @@
 //!
 //! Services [measure their own things](kit::usage), and [`keys`] measures the databases and key
 //! buckets. If one fails, the others are still shown. The [`metrics`] have the largest items.
+//!
+//! With `?total`, the answer has the sum of all items in their place, including those that the user
+//! may not see. That names nothing, and needs the same right as `/v1/status`.
 
 mod keys;
 mod metrics;
 
 pub(crate) use metrics::{Gauges, refresh};
 
-use crate::Site;
-use crate::redis::json_response;
+use crate::password::{admit, permit};
+use crate::redis::{json_response, words};
+use crate::{Client, Site};
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, request::Parts};
 use axum::response::{IntoResponse, Response};
@@ -46,15 +50,23 @@ pub(crate) async fn show(
     let caller = context.login_request(&head.headers, &head.extensions).await;
     let caller = caller.map_err(IntoResponse::into_response)?;
     let connection = head.extensions.get::<Connection>().expect("`serve` adds it").clone();
-    let question =
+    let mut question =
         Question { viewer: Some((caller, connection)), database: query.remove("database") };
+    let is_total = query.remove("total").is_some();
+    // The total of a named database stays limited to what the user may see.
+    if is_total && question.database.is_none() {
+        let login = admit(&site, &head.headers).map_err(IntoResponse::into_response)?;
+        let client = *head.extensions.get::<Client>().expect("`guard` adds it");
+        permit(&site, client, &login, words(["UNDERPIN.STATUS", "JSON"])).await?;
+        question.viewer = None;
+    }
     let (asked, all) = (query.remove("kind"), kinds(context));
     let wanted = asked.as_ref().map_or_else(|| all.clone(), |it| it.split(',').collect());
     if let Some(odd) = wanted.iter().find(|kind| !all.contains(kind)) {
         let text = format!("there is no kind {odd:?}; expected one of {}", all.join(", "));
         return Err(refuse(StatusCode::BAD_REQUEST, text));
     } else if let Some(odd) = query.keys().next() {
-        let text = format!("there is no parameter {odd:?}; expected kind or database");
+        let text = format!("there is no parameter {odd:?}; expected kind, database or total");
         return Err(refuse(StatusCode::BAD_REQUEST, text));
     } else if context.is_cut_off() {
         let text = "this node reaches no majority; ask another one";
@@ -63,7 +75,12 @@ pub(crate) async fn show(
     let Report { items, failures } = measure(&site, context, &question, &wanted).await;
     let failures = failures.iter().map(|(kinds, why)| json!({"kinds": kinds, "reason": why}));
     let mut answer = json!({"meaning": MEANING, "failures": Vec::from_iter(failures)});
-    answer["items"] = items.into_iter().map(describe).collect();
+    if is_total {
+        let bytes: Option<u64> = items.iter().map(|item| item.bytes).sum();
+        answer["total"] = json!({"bytes": bytes, "items": items.len()});
+    } else {
+        answer["items"] = items.into_iter().map(describe).collect();
+    }
     Ok(json_response(&answer))
 }
 
