@@ -68,6 +68,8 @@ VIEWS = {
     "ids": "default",
     "console": "Command",
     "slow": "Threshold",
+    "settings": "auth.session_s\t43200",
+    "settings?kind=node&filter=node.data": "node.data",
     "transactions": "order-1\ttcc",
     "transactions?gid=order-1": "History",
     "jobs": "s3://media/words/",

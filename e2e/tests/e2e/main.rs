@@ -81,6 +81,7 @@ mod sentinel;
 mod serial;
 mod service_levels;
 mod sessions;
+mod settings;
 mod silent;
 mod snapshot;
 mod splitting;

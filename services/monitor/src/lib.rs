@@ -22,21 +22,15 @@ mod services;
 mod top;
 mod uptime;
 
-use kit::{Context, Service, Setting, SettingKind, Started, Tab};
+use kit::{Context, Service, Setting, Started, Tab};
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
     name: "monitor",
-    settings: &[Setting {
-        key: "probe_seconds",
-        kind: SettingKind::Number(0, 60),
-        default: "1",
-        dev: None,
-        about: &[
-            "The time between two probes with which this node measures the cluster's availability.",
-            "With 0 it sends none.",
-        ],
-    }],
+    settings: &[Setting::number("probe_seconds", 0, 60, "1").may_differ().about(&[
+        "The time between two probes with which this node measures the cluster's availability.",
+        "With 0 it sends none.",
+    ])],
     actions: &[requests::TOP, requests::KILL, kit::metrics::READ],
     commands: &[top::TOP],
     tab: Some(Tab {

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use handle::db::{Bucket, Database, Error, Version, Write};
 use handle::peers::Peers;
 use kit::resources::tasks::supervise;
-use kit::{Context, Probe, Probed};
+use kit::{Context, Probe, Probed, Settings};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub struct Prober {
     latest: Mutex<Option<Probed>>,
     db: Database,
     peers: Peers,
-    pub interval: Duration,
+    settings: Settings,
     uptime: Mutex<Uptime>,
     /// A time of the cluster, and the monotonic time at which it was read.
     clock: Mutex<Option<(Duration, Duration)>>,
@@ -73,21 +73,18 @@ impl Prober {
             latest: Mutex::default(),
             db: context.database().with_timeout(DEADLINE),
             peers,
-            interval: Duration::from_secs(context.settings().number("probe_seconds")),
+            settings: context.settings().clone(),
             uptime: Mutex::new(UptimeFile::new(context, service).read()),
             clock: Mutex::default(),
         })
     }
 
-    /// Begins to probe, unless that is turned off.
+    /// Begins to probe, whenever that is turned on.
     pub fn spawn(self: &Arc<Self>, context: &Context, metrics: Option<Metrics>) {
-        if !self.is_off() {
-            let (this, context) = (Arc::clone(self), context.clone());
-            let run = move || {
-                Arc::clone(&this).run(UptimeFile::new(&context, this.service), metrics.clone())
-            };
-            self.db.spawn(supervise("monitor", run));
-        }
+        let (this, context) = (Arc::clone(self), context.clone());
+        let run =
+            move || Arc::clone(&this).run(UptimeFile::new(&context, this.service), metrics.clone());
+        self.db.spawn(supervise("monitor", run));
     }
 
     /// What the last probe has found.
@@ -96,7 +93,16 @@ impl Prober {
     }
 
     pub fn is_off(&self) -> bool {
-        self.interval.is_zero()
+        self.interval().is_zero()
+    }
+
+    /// Returns when probes are turned on.
+    pub async fn until_on(&self) {
+        self.settings.until(|_| !self.is_off()).await;
+    }
+
+    pub fn interval(&self) -> Duration {
+        Duration::from_secs(self.settings.number("probe_seconds"))
     }
 
     pub fn uptime(&self) -> MutexGuard<'_, Uptime> {
@@ -105,7 +111,7 @@ impl Prober {
 
     /// The longest time between two successful probes that is not an outage.
     pub fn patience_ms(&self) -> u64 {
-        (self.interval.max(DEADLINE) + 2 * DEADLINE).as_millis() as u64
+        (self.interval().max(DEADLINE) + 2 * DEADLINE).as_millis() as u64
     }
 
     /// The cluster's time. A reading is kept only while the cluster works, because a node that
@@ -139,11 +145,15 @@ impl Prober {
         // The time of the last probe, if it succeeded, and how many have succeeded in a row.
         let (mut last, mut streak) = (None, 0_u64);
         loop {
+            if self.is_off() {
+                *self.latest() = None;
+                self.until_on().await;
+            }
             let late = || Probed::Failing(format!("the probe took more than {DEADLINE:?}"));
             let found = self.db.within(DEADLINE, (self.probe)()).await.unwrap_or_else(late);
             *self.latest() = Some(found.clone());
             if found == Probed::Unused {
-                self.db.sleep(self.interval * UNUSED_INTERVALS).await;
+                self.db.sleep(self.interval() * UNUSED_INTERVALS).await;
                 continue;
             }
             let succeeded = found == Probed::Working;
@@ -168,7 +178,7 @@ impl Prober {
             if let (Some(now), Some(metrics)) = (now, &metrics) {
                 metrics.update(&self.uptime(), now, self.patience_ms());
             }
-            self.db.sleep(if succeeded { self.interval } else { RETRY }).await;
+            self.db.sleep(if succeeded { self.interval() } else { RETRY }).await;
         }
     }
 }

@@ -48,10 +48,8 @@ impl Services {
             ready(weak.upgrade().map(|it| it.answer(&name)).unwrap_or_default().into())
         });
         let (own, cluster, gauges) = (services.clone(), cluster.clone(), Gauges::new(context));
-        if !cluster.is_off() {
-            let publish = move || own.clone().publish(cluster.clone(), gauges.clone());
-            context.database().spawn(supervise("monitor-services", publish));
-        }
+        let publish = move || own.clone().publish(cluster.clone(), gauges.clone());
+        context.database().spawn(supervise("monitor-services", publish));
         services
     }
 
@@ -119,6 +117,7 @@ impl Services {
 
     async fn publish(self: Arc<Self>, cluster: Arc<Prober>, gauges: Gauges) {
         loop {
+            cluster.until_on().await;
             let held = |(_, role): (_, Role)| ([role.name().into()], role.lease().is_some().into());
             let held = Vec::from_iter(self.context.roles().into_iter().map(held));
             gauges.held.replace(["role"], &held);
@@ -137,7 +136,7 @@ impl Services {
             if now.is_some() {
                 gauges.availability.replace(["service", "window"], &shares);
             }
-            self.context.database().sleep(cluster.interval).await;
+            self.context.database().sleep(cluster.interval()).await;
         }
     }
 }

@@ -35,9 +35,7 @@ pub struct Policy {
     pub book: Option<Arc<Book>>,
     /// Whether the book is told who does what. Default: no.
     pub audit: bool,
-    /// Whether the audit log also records the services' writes of data. Default: no.
-    pub audit_service_writes: bool,
-    /// Whether it leaves out allowed writes of keys and of the tree. Default: no.
+    /// Whether the audit log leaves out allowed writes of keys and of the tree. Default: no.
     pub audit_skips_key_writes: bool,
     /// What slows down the guessing of passwords. Default: nothing.
     pub throttle: Option<Arc<Throttle>>,

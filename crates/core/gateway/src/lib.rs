@@ -25,6 +25,7 @@
 //! | the quotas of users | `quota.rs`, `resp/server/quota.rs` |
 //! | permission checks | `resp/server/access.rs`, `zookeeper/access.rs` |
 //! | passwords, users and the audit log | `guard.rs`, `book.rs`, `audit.rs`, `audit_backlog.rs` |
+//! | the cluster's settings, and `CONFIG` | `settings.rs`, `resp/commands/config.rs` |
 //! | the delay after failed logins | `throttle.rs` |
 
 pub mod accounts;
@@ -35,5 +36,6 @@ pub mod guard;
 pub mod quota;
 pub mod resp;
 mod sampler;
+pub mod settings;
 pub mod throttle;
 pub mod zookeeper;

@@ -16,6 +16,11 @@ impl Sampler {
         Sampler { one_in, random: Random::new(seed) }
     }
 
+    /// Draws one in so many from now on.
+    pub fn set_rate(&mut self, one_in: u64) {
+        self.one_in = one_in;
+    }
+
     /// Whether any are drawn.
     pub fn is_on(&self) -> bool {
         self.one_in > 0

@@ -2,14 +2,18 @@
 
 use std::collections::VecDeque;
 use std::io::Write;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tracing::Level;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::{Registry, fmt, reload};
 
 /// Lines that the tape keeps.
 const LINES_MAX: usize = 500;
+
+/// The process' filter, and the level with which it was installed.
+static FILTER: OnceLock<(reload::Handle<Targets, Registry>, Level)> = OnceLock::new();
 
 /// The last log lines; cheap to clone. While it is followed, lines also go to stderr.
 #[derive(Clone, Debug, Default)]
@@ -32,15 +36,13 @@ impl Tape {
 
     /// Makes it the place where this process' log lines of `level` and above go.
     pub fn install(&self, level: Level) {
-        let subscriber = tracing_subscriber::fmt()
-            .with_max_level(level)
-            .with_target(false)
-            .with_ansi(false)
-            .with_writer(self.clone());
-        // The S3 library logs an error for each request that it refuses.
-        let targets = Targets::new().with_default(level).with_target("s3s", LevelFilter::OFF);
+        let (filter, handle) = reload::Layer::new(targets(level));
+        let lines = fmt::layer().with_target(false).with_ansi(false).with_writer(self.clone());
+        let subscriber = Registry::default().with(filter).with(lines);
         // A second call in one process (tests) keeps the first one's place.
-        drop(tracing::subscriber::set_global_default(subscriber.finish().with(targets)));
+        if tracing::subscriber::set_global_default(subscriber).is_ok() {
+            FILTER.get_or_init(|| (handle, level));
+        }
     }
 
     /// Follows it, after the last `lines`, or stops following. Returns which.
@@ -57,6 +59,19 @@ impl Tape {
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
+}
+
+/// Changes the level of this process' log. `None` brings back the one that it was installed with.
+pub fn override_level(level: Option<Level>) {
+    if let Some((filter, installed)) = FILTER.get() {
+        // It fails only if the subscriber is gone, and the global one never is.
+        drop(filter.reload(targets(level.unwrap_or(*installed))));
+    }
+}
+
+fn targets(level: Level) -> Targets {
+    // The S3 library logs an error for each request that it refuses.
+    Targets::new().with_default(level).with_target("s3s", LevelFilter::OFF)
 }
 
 fn to_stderr(line: &[u8]) {

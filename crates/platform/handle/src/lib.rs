@@ -13,11 +13,13 @@
 //! | [`peers`] | calls between the instances of a service |
 //! | `world` | the trait that supplies time, tasks, randomness and connections |
 //! | `task` | spawned tasks and their results |
+//! | `live` | an option that may change while its user runs |
 //! | `backoff` | the pauses between the attempts of a call |
 //! | `range`, `word` | ranges of keys, and the conversion of arguments to bytes |
 
 mod backoff;
 pub mod db;
+mod live;
 pub mod peers;
 mod range;
 mod task;
@@ -26,6 +28,7 @@ mod world;
 
 pub use backoff::Tries;
 pub use bytes::Bytes;
+pub use live::Live;
 pub use range::Range;
 pub use task::{Task, locked};
 pub use word::Word;

@@ -10,7 +10,8 @@
 //! | [`tls`] | TLS for clients and between nodes |
 //! | [`proxies`] | the proxies in front of each listener |
 //! | `secrets` | chooses the key that seals secrets, and keeps the stored ones sealed with it |
-//! | [`differences`] | finds the security settings in which the nodes differ |
+//! | [`settings`] | keeps the cluster's settings in force on the node |
+//! | [`differences`] | finds the settings in which the nodes differ |
 //! | [`users`] | keeps the users current, and hashes their passwords |
 //! | [`sizing`], [`descriptors`] | a node's share of the memory, the cores and the file descriptors |
 //! | [`memory`] | the allocator of the process |
@@ -23,6 +24,7 @@ pub mod memory;
 pub mod proxies;
 mod secrets;
 pub mod services;
+pub mod settings;
 pub mod sizing;
 pub mod tls;
 pub mod users;

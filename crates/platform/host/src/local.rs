@@ -5,6 +5,7 @@ use crate::differences::Compared;
 use crate::memory;
 use crate::proxies::{ByListener, OfGateway};
 use crate::services::{self, Access, LoginQueues, RedisSurroundings, Running, Sockets, Threads};
+use crate::settings::{self, ForGateways};
 use crate::sizing::{Sharing, Sizes};
 use crate::tls;
 use crate::users::sessions::Signer;
@@ -13,9 +14,12 @@ use api::trace::Span;
 use bytes::Bytes;
 use gateway::guard::Policy;
 use gateway::resp::{self, Resp};
+use gateway::settings::ClusterSettings;
 use gateway::zookeeper::{self, ZooKeeper};
+use kit::Settings;
 use kit::cli::report::{Exit, Failed};
 use kit::secrets::{Keys, Secrets};
+use kit::settings::Configured;
 use kit::standby::State;
 use runtime::{Bind, ClockTest, DiskOptions, PeerTls, Secret, Server, ServerOptions};
 use std::collections::BTreeMap;
@@ -46,8 +50,8 @@ pub struct Setup {
     pub dev: bool,
     /// The declarations of its services.
     pub declarations: &'static [kit::Service],
-    /// The values of each service's settings.
-    pub services: BTreeMap<&'static str, kit::Settings>,
+    /// The values that it uses where the cluster stores none.
+    pub settings: Configured,
     /// Peer addresses that the cluster may not know.
     pub peers: BTreeMap<base::NodeId, String>,
     /// Where clients reach it, to be told to others.
@@ -60,7 +64,7 @@ pub struct Setup {
     pub password: Option<String>,
     /// Whether every client needs a password or a certificate.
     pub login_required: bool,
-    /// Proxies, the keys for secrets, and logins over HTTP.
+    /// Proxies, and the keys for secrets.
     pub security: Security,
     /// Where it is written who does what.
     pub audit: Option<users::audit::Audit>,
@@ -81,34 +85,14 @@ pub struct Setup {
 }
 
 /// Whom a node trusts, and how it keeps secrets.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
     /// The proxies in front of its listeners. Default: none.
     pub proxies: ByListener,
     /// The keys that seal stored secrets. Default: none.
     pub keys: Keys,
-    /// Whether `/metrics` needs a login. Default: yes.
-    pub metrics_need_login: bool,
-    /// Whether IDs over HTTP are served without a login where other data is not. Default: no.
-    pub ids_for_anyone: bool,
-    /// How long a login to the web page lasts. Default: 12 hours, which covers a working day.
-    pub session_lifetime: Duration,
     /// What the status compares between the nodes. Default: nothing.
     pub compared: Compared,
-}
-
-impl Default for Security {
-    fn default() -> Security {
-        let (proxies, keys, ids_for_anyone, compared) = Default::default();
-        Security {
-            proxies,
-            keys,
-            metrics_need_login: true,
-            ids_for_anyone,
-            compared,
-            session_lifetime: Duration::from_secs(43_200),
-        }
-    }
 }
 
 /// What a configuration may set of the parts that a node is made of.
@@ -120,14 +104,6 @@ pub struct Tuning {
     pub limits: runtime::Limits,
     /// Log and tables.
     pub disk: DiskOptions,
-    /// How long Redis clients may be silent; zero: for ever.
-    pub timeout: Duration,
-    /// How long a planned stop waits for the clients' requests and transactions.
-    pub drain: Duration,
-    /// How Redis clients in Sentinel or Cluster mode find a node.
-    pub discovery: resp::Discovery,
-    /// One request in so many is traced; 0: none that does not ask for it.
-    pub traced_one_in: u64,
     /// The memory budget of the services' requests.
     pub request_memory_bytes: usize,
 }
@@ -148,27 +124,21 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let plain = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let plain: BTreeMap<&str, SocketAddr> = plain.collect();
     let https = setup.tls.as_ref().and_then(|tls| tls.listeners.get("http")).copied();
-    let Tuning {
-        node,
-        limits,
-        mut disk,
-        timeout,
-        drain,
-        discovery,
-        traced_one_in,
-        request_memory_bytes,
-    } = setup.tuning;
-    let value_bytes_max = node.limits.value_bytes_max;
+    let Tuning { mut node, limits, mut disk, request_memory_bytes } = setup.tuning;
+    let directory = setup.data.join("services");
+    let settings = Settings::new(settings::sections(setup.declarations), setup.settings, setup.dev);
+    settings.assume(settings::remembered(&directory));
+    settings::tune(&settings, &mut node);
+    let for_gateways = Arc::new(ForGateways::new(settings.clone()));
+    let auth = settings.section("auth");
     let connections_max = setup.connections.grant(limits.connections_max);
     disk.tables.open_files_max += setup.connections.more_table_files;
     let pool = setup.connections.pool;
     let client_bytes_max = limits.client_bytes_max;
     let has_io_threads = limits.io_threads > 0;
     let keepalive = Duration::from_secs(limits.keepalive_s);
-    let directory = setup.data.join("services");
     let whole_process = Sharing { on_machine: 1, in_process: 1 };
-    let Security { proxies, keys, metrics_need_login, ids_for_anyone, session_lifetime, compared } =
-        setup.security;
+    let Security { proxies, keys, compared } = setup.security;
     let of_gateway = |name| Arc::new(OfGateway(proxies.plain(name))) as Arc<dyn runtime::Proxies>;
     let limits = runtime::Limits {
         proxies: vec![of_gateway("resp"), of_gateway("zookeeper")],
@@ -196,27 +166,36 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let policy = Policy {
         book: Some(Arc::clone(&book)),
         audit: setup.audit.is_some(),
-        audit_service_writes: setup.audit.as_ref().is_some_and(|it| it.service_writes),
-        audit_skips_key_writes: setup.audit.as_ref().is_some_and(|it| !it.key_writes),
+        audit_skips_key_writes: settings.section("audit").is("key_writes", "off"),
         throttle: Some(users::throttle()),
         required: setup.login_required,
         closed: Arc::new((services::standby::last_state(&directory) != State::Open).into()),
     };
     let salt_key = users::salt_key(&setup.secret);
     let secrets = Secrets::new(keys);
-    let access = Access { policy: policy.clone(), password: password.clone(), salt_key, secrets };
-    let compared = compared.message(&setup.secret);
+    let has_audit = policy.audit;
+    let audits_service_writes =
+        settings.section("audit").live(move |it| has_audit && it.is("service_writes", "on"));
+    let access = Access {
+        policy: policy.clone(),
+        password: password.clone(),
+        salt_key,
+        secrets,
+        audits_service_writes,
+    };
+    let compared = compared.message(&setup.secret, settings.clone());
+    let session_lifetime = auth.live(|it| Duration::from_secs(it.number("session_s")));
     let signer = Signer::new(&setup.secret, Arc::clone(&book), password.clone(), session_lifetime);
     let web_options = web::Options {
         password: password.clone(),
         has_users: true,
         login_queues: policy.throttle.clone().map(|it| Arc::new(LoginQueues(it)) as _),
-        ids_for_anyone,
+        ids_for_anyone: auth.live(|it| it.is("ids", "open")),
         is_unruled: if policy.audit || policy.required { Arc::default() } else { book.blank() },
         exposed: https.iter().chain(plain.get("http")).any(|at| !at.ip().is_loopback())
             || proxies.plain("http").exist()
             || proxies.tls("http").exist(),
-        metrics_need_login,
+        metrics_need_login: auth.live(|it| it.is("metrics", "login")),
         certificates: Some(Arc::new(tls::CertificateFiles(setup.certificates))),
         permissions: Some(Arc::new(users::permissions::Permissions(Arc::clone(&book)))),
         ports: (plain.get("http").map(|at| at.port()), https.map(|at| at.port())),
@@ -231,6 +210,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
     let surroundings = Arc::new(RedisSurroundings::default());
     let of_gateway = Arc::clone(&surroundings);
     let declarations = setup.declarations;
+    let cluster_settings = Some(Arc::clone(&for_gateways) as Arc<dyn ClusterSettings>);
     let gateways = move |facts: runtime::GatewaySetup| -> Vec<Box<dyn runtime::Gateway>> {
         // This runs on the node's thread.
         memory::reuse_on_this_thread();
@@ -244,11 +224,9 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             observer: Some(resp::CommandObserver(Arc::new(observe))),
             password: password.clone(),
             policy: policy.clone(),
-            value_bytes_max,
             held_bytes_max: client_bytes_max,
             partial_bytes_max: client_bytes_max / 2,
             connections_max,
-            timeout,
             keepalive,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             node: facts.node,
@@ -256,11 +234,10 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             tls_address,
             sentinel_address,
             tls_sentinel_address,
-            discovery,
+            settings: cluster_settings.clone(),
             surroundings: Some(of_gateway),
             other_ports,
             has_io_threads,
-            traced_one_in,
             seed: facts.seed,
             ..resp::Options::default()
         });
@@ -269,7 +246,7 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
             policy,
             port: port(1),
             cluster: facts.cluster,
-            traced_one_in,
+            settings: cluster_settings,
             seed: facts.seed ^ 1,
             ..setup.tree
         });
@@ -294,7 +271,8 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         surroundings,
         directory,
         dev: setup.dev,
-        settings: setup.services,
+        settings,
+        for_gateways,
         web: web_options,
         signer,
         compared,
@@ -302,7 +280,6 @@ pub fn start(setup: Setup) -> Result<Local, Failed> {
         connections_max,
         request_memory_bytes,
         keepalive_s: keepalive.as_secs(),
-        drain,
     })?;
     Ok(Local { server, services, _user_sync: user_sync })
 }

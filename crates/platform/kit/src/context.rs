@@ -7,6 +7,7 @@ use crate::metrics::Registry;
 use crate::role::Role;
 use crate::secrets::Secrets;
 use crate::service::{Action, Service};
+use crate::settings::Settings;
 use crate::standby::Gate;
 use crate::usage::{Item, Meter, Question};
 use crate::users::Users;
@@ -16,7 +17,6 @@ use handle::db::{Bucket, ClusterVersion, Database};
 use handle::peers::{Node, Peers, Transport};
 use handle::{Later, World};
 use resources::{Request, Resources, Running};
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -104,7 +104,7 @@ pub struct Context {
     service: &'static str,
     /// The service whose name its permissions begin with.
     authority: &'static str,
-    settings: Arc<Settings>,
+    settings: Settings,
     /// See [`Context::on_behalf_of`].
     behalf: Option<Bytes>,
     is_for_maintenance: bool,
@@ -117,7 +117,7 @@ impl Context {
             host,
             service: service.name,
             authority: service.name,
-            settings: Arc::new(settings),
+            settings: settings.section(service.name),
             behalf: None,
             is_for_maintenance: false,
         }
@@ -172,6 +172,11 @@ impl Context {
     /// This service on all nodes: register the handler for their calls, and call them.
     pub fn peers(&self) -> Peers {
         Peers::new(self.host.transport(), self.service)
+    }
+
+    /// The same for a part of the node that answers under another name.
+    pub fn peers_named(&self, name: &'static str) -> Peers {
+        Peers::new(self.host.transport(), name)
     }
 
     /// Whether this node has reached no majority of the cluster for a while. Answer requests at once
@@ -315,7 +320,7 @@ impl Context {
         self.host.secrets()
     }
 
-    /// The values of this service's settings.
+    /// The values of this service's settings. They may change at any time.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -427,6 +432,27 @@ impl Context {
     /// Whether the caller may take an action on a resource. Use it to filter lists.
     pub fn may(&self, caller: &Caller, action: &Action, resource: &str) -> bool {
         self.host.may(caller, &self.permission(action, resource))
+    }
+
+    /// Whether the caller has `+@all ~*`.
+    pub fn is_administrator(&self, caller: &Caller) -> bool {
+        let users = self.users().list();
+        users.iter().any(|user| user.incarnation == caller.incarnation && user.administrator)
+    }
+
+    /// Checks that the caller has `+@all ~*`, and tells the audit log if it has not.
+    pub async fn authorize_administrator(
+        &self,
+        caller: &Caller,
+        action: &'static str,
+    ) -> Result<(), Denied> {
+        self.users().catch_up().await;
+        if self.is_administrator(caller) {
+            return Ok(());
+        }
+        self.audit(AuditEntry { allowed: false, ..AuditEntry::of(caller, action, &[]) });
+        let user = String::from_utf8_lossy(&caller.user).into_owned();
+        Err(Denied::Permission { user, permission: "+@all ~*".into() })
     }
 
     /// Checks a permission before the action is taken, and tells the audit log.
@@ -547,34 +573,5 @@ fn note_user(caller: &Caller) {
 impl std::fmt::Debug for Context {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Context").field("service", &self.service).finish_non_exhaustive()
-    }
-}
-
-/// The values of a service's [settings](crate::Setting), by key. They have been checked. Asking for a
-/// key that the service has not declared with that kind is a bug, and panics.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings {
-    /// Numbers and sizes.
-    pub numbers: BTreeMap<&'static str, u64>,
-    /// Choices.
-    pub choices: BTreeMap<&'static str, String>,
-    /// Lists.
-    pub lists: BTreeMap<&'static str, Vec<String>>,
-}
-
-impl Settings {
-    /// A number or a size.
-    pub fn number(&self, key: &str) -> u64 {
-        self.numbers[key]
-    }
-
-    /// The word that was chosen.
-    pub fn choice(&self, key: &str) -> &str {
-        &self.choices[key]
-    }
-
-    /// A list.
-    pub fn list(&self, key: &str) -> &[String] {
-        &self.lists[key]
     }
 }

@@ -11,6 +11,8 @@
 //! | --- | --- |
 //! | `service` | the declaration: settings, listeners, permissions, page tab, commands, hooks |
 //! | `context` | what a running service can ask of its node |
+//! | [`settings`] | the declaration of a setting, and its value on a node |
+//! | [`cluster_settings`] | the values that the cluster stores, and how they are changed |
 //! | `hooks` | what a service tells its node: its health, its readiness, and what a stop needs |
 //! | [`role`] | work that one elected node does for the cluster |
 //! | `caller` | who is at the other end of a connection |
@@ -40,6 +42,7 @@ mod audit;
 pub mod backup;
 mod caller;
 pub mod cli;
+pub mod cluster_settings;
 mod context;
 pub mod extract;
 mod hooks;
@@ -54,6 +57,7 @@ pub mod role;
 mod scram;
 pub mod secrets;
 mod service;
+pub mod settings;
 pub mod standby;
 pub mod testing;
 pub mod usage;
@@ -64,16 +68,16 @@ pub use ::handle::db::ClusterVersion;
 pub use ::handle::peers::{Address, CallError, Node, Peers};
 pub use audit::{AuditEntry, AuditKind, Claim, LoginAttempt, LoginKind};
 pub use caller::{Caller, Connection, Credentials, Denied};
-pub use context::{Context, Host, Settings};
+pub use context::{Context, Host};
 pub use hooks::{Hooks, Objection, Probe, Probed};
 pub use mysql_hash::MysqlHash;
 pub use resources;
 pub use role::Role;
 pub use scram::{SCRAM_ITERATIONS, Scram, ScramCredential};
 pub use service::{
-    Action, Drain, GRPC, Listener, Preamble, Service, Setting, SettingKind, Started, Stream,
-    StreamHandler, Tab,
+    Action, Drain, GRPC, Listener, Preamble, Service, Started, Stream, StreamHandler, Tab,
 };
+pub use settings::{Live, Setting, Settings};
 pub use users::{AccessKey, KeptPassword, ScramChange, User, UserChange, UserError, Users};
 pub use verifier::{Verifier, Verifiers};
 

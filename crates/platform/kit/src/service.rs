@@ -6,6 +6,7 @@ use crate::cli::report::Failed;
 use crate::cli::{self, Remote};
 use crate::context::Context;
 use crate::restore::Rule;
+use crate::settings::Setting;
 use axum::Router;
 use handle::Later;
 use std::pin::Pin;
@@ -141,35 +142,6 @@ pub const GRPC: Listener = Listener {
     when_closed: b"",
     serves_over_limit: true,
 };
-
-/// A setting in the service's section of the configuration file.
-#[derive(Clone, Copy, Debug)]
-pub struct Setting {
-    /// Its key, such as `allowed_hosts`.
-    pub key: &'static str,
-    /// What it takes.
-    pub kind: SettingKind,
-    /// Its default, written as for `--set`.
-    pub default: &'static str,
-    /// Its value in `underpin dev`, where that differs.
-    pub dev: Option<&'static str>,
-    /// What it is for, in lines of at most 98 characters.
-    pub about: &'static [&'static str],
-}
-
-/// What a setting takes.
-#[derive(Clone, Copy, Debug)]
-pub enum SettingKind {
-    /// A whole number from the first to the second.
-    Number(u64, u64),
-    /// A size from the first to the second. `"4 MiB"` is understood too.
-    Bytes(u64, u64),
-    /// One of these words.
-    Choice(&'static [&'static str]),
-    /// A list of texts, separated by commas outside of a file. The function checks one of them, and
-    /// says what is wrong with it.
-    List(fn(&str) -> Result<(), String>),
-}
 
 /// Something that a user can be allowed to do. The rule `%S~schemas:write:orders-*` allows the action
 /// `write` of the service `schemas` on the resources that begin with `orders-`. A user with

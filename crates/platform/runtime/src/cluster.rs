@@ -69,6 +69,8 @@ pub(crate) enum Command {
     Purge,
     /// The users have changed.
     ReviewRights,
+    /// Something is to be done to the node itself.
+    WithNode(Box<dyn FnOnce(&mut node::Node) + Send>),
     /// Services want a connection to a peer.
     DialCalls { peer: NodeId, reply: oneshot::Sender<Result<Detached, String>> },
     /// Services take the connections that peers make for calls.
@@ -122,8 +124,8 @@ impl Cluster {
         let _ = self.commands.try_send(Command::Span(span));
     }
 
-    /// Tells the gateways that the users have changed. If the node is too busy to take this, they
-    /// notice it with their next request or within half a second.
+    /// Tells the gateways that the users or the settings have changed. If the node is too busy to take
+    /// this, they notice it within half a second, and a change of users with their next request.
     pub fn review_rights(&self) {
         let _ = self.commands.try_send(Command::ReviewRights);
     }
@@ -227,6 +229,18 @@ impl Cluster {
     /// Has the node free the space of all deleted rows, in the background.
     pub async fn purge(&self) {
         let _ = self.commands.send(Command::Purge).await;
+    }
+
+    /// Runs `work` on the node's thread, after what this handle has sent before. It returns `None`
+    /// if the node has stopped.
+    pub async fn with_node<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut node::Node) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        let command = Command::WithNode(Box::new(move |node| drop(reply.send(work(node)))));
+        self.commands.send(command).await.ok()?;
+        answer.await.ok()
     }
 
     /// Whether the node has heard from no majority of the voters for about a second.

@@ -24,6 +24,7 @@ import * as permissions from "./permissions.js";
 import { scrollBack } from "./place.js";
 import requests from "./requests.js";
 import search from "./search.js";
+import settings from "./settings.js";
 import shards from "./shards.js";
 import * as sidebar from "./sidebar.js";
 import slow from "./slow.js";
@@ -35,7 +36,8 @@ import { trouble } from "./view.js";
 import { address, current, go, heading, note } from "./widgets.js";
 
 const PARTS = {
-  "": overview, requests, usage, shards, archive, users, search, buckets, caches, keys, tree, locks, ids, slow, console: console_, ...tabs,
+  "": overview, requests, usage, shards, archive, users, settings, search, buckets, caches, keys, tree, locks, ids, slow,
+  console: console_, ...tabs,
 };
 /** Every user has these views, so they are no place to begin. */
 const FOR_ALL = ["availability", "requests", "usage", "rpc", "lab"];

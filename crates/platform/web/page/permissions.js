@@ -32,6 +32,7 @@ export async function load() {
 
 export function mayUse(view) {
   if (view === "console") return patterns("RWLI").length > 0 || Object.values(verdicts).includes("allowed");
+  if (view === "settings") return isAdministrator;
   if (Object.hasOwn(SERVICES, view)) return mayIn(SERVICES[view]);
   if (!Object.hasOwn(COMMANDS, view)) return true;
   const [, letters] = COMMANDS[view];

@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 const GROUPS = {
   "Cluster": {
     "": "Overview", availability: null, requests: "Running requests", usage: "Sizes", shards: "Shards", archive: "Archive", users: "Users",
+    settings: "Settings",
   },
   "Tables, topics, files": { sql: null, topics: null, messages: null, schemas: null, files: null },
   "Keys and locks": {

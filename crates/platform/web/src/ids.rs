@@ -141,11 +141,11 @@ async fn new(
     namespace: &str,
     count: u64,
 ) -> Result<Vec<u64>, Refused> {
-    let needs_no_login = site.ids_for_anyone || site.guarded && site.password.is_none();
+    let needs_no_login = site.ids_for_anyone.get() || site.guarded && site.password.is_none();
     if !(needs_no_login && site.is_unruled.load(Ordering::Acquire)) {
         let login = match password::admit(site, headers).map_err(Barred::explain) {
             Ok(login) => login,
-            Err(_) if site.ids_for_anyone => Login::Guest,
+            Err(_) if site.ids_for_anyone.get() => Login::Guest,
             Err((code, why)) => return Err(Refused(code, why)),
         };
         let allowed =

@@ -104,11 +104,11 @@ pub struct Options {
     pub is_unruled: Arc<AtomicBool>,
     /// Whether a request for IDs without a login counts as one of `default`, whatever `password` and
     /// `exposed` say. Default: no.
-    pub ids_for_anyone: bool,
+    pub ids_for_anyone: kit::Live<bool>,
     /// Whether other machines can reach one of the ports that serve HTTP. Default: no.
     pub exposed: bool,
     /// Whether `/metrics` needs a login. Default: no.
-    pub metrics_need_login: bool,
+    pub metrics_need_login: kit::Live<bool>,
     /// The certificates whose expiry is watched. Default: none.
     pub certificates: Option<Arc<dyn Certificates>>,
     /// The users' rules. Default: none.
@@ -148,8 +148,8 @@ pub(crate) struct Site {
     has_users: bool,
     login_queues: Option<Arc<dyn LoginQueues>>,
     is_unruled: Arc<AtomicBool>,
-    ids_for_anyone: bool,
-    metrics_need_login: bool,
+    ids_for_anyone: kit::Live<bool>,
+    metrics_need_login: kit::Live<bool>,
     sessions: Option<Arc<dyn Sessions>>,
     permissions: Option<Arc<dyn Permissions>>,
     /// Every node was ready once.

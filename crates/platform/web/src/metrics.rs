@@ -19,7 +19,7 @@ use std::sync::Arc;
 const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 pub(crate) async fn all(State(site): State<Arc<Site>>, head: Parts) -> Response {
-    if site.metrics_need_login
+    if site.metrics_need_login.get()
         && let Err(denied) = authorize(&site, &head).await
     {
         return denied.into_response();

@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 34] = [
+const FILES: [(&str, &str); 35] = [
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -47,6 +47,7 @@ const FILES: [(&str, &str); 34] = [
     ("search.js", include_str!("../page/search.js")),
     ("metrics.js", include_str!("../page/metrics.js")),
     ("requests.js", include_str!("../page/requests.js")),
+    ("settings.js", include_str!("../page/settings.js")),
     ("shards.js", include_str!("../page/shards.js")),
     ("archive.js", include_str!("../page/archive.js")),
     ("access.js", include_str!("../page/access.js")),

@@ -5,11 +5,12 @@
 //! | `file` | reads and checks the files, with their secrets |
 //! | `plan` | compares them with the cluster |
 //! | `text` | prints a plan, and a cluster as a file |
-//! | `users`, `keys` | the sections that belong to no service |
+//! | `settings`, `users`, `keys` | the sections that belong to no service |
 
 mod file;
 mod keys;
 mod plan;
+mod settings;
 mod text;
 mod users;
 
@@ -22,7 +23,7 @@ use kit::apply::{Section, Sections};
 use plan::Step;
 use std::path::PathBuf;
 
-/// Make the cluster match a file of users, databases, topics, buckets and caches
+/// Make the cluster match a file of settings, users, databases, topics, buckets and caches
 ///
 /// The command checks the whole file, prints a plan, and carries it out. Each value in the file is
 /// set exactly, and what the file does not name is left alone. Nothing that holds data is ever
@@ -54,7 +55,7 @@ pub fn run(args: &Args) -> Done {
         (keys::Buckets(&redis), keys::Caches(&redis), users::Users(&redis));
     let of_services = crate::services::ALL.iter().flat_map(|it| it.sections).copied();
     // Users come last, because this command's own login may change.
-    let mut sections: Vec<&dyn Section> = Vec::new();
+    let mut sections: Vec<&dyn Section> = vec![&settings::ClusterSettings];
     of_services.for_each(|section| sections.push(section));
     sections.extend([&buckets as &dyn Section, &caches, &users]);
     if args.print {

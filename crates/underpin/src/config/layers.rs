@@ -7,15 +7,14 @@ use super::{Address, Config, PeerTls, Tls, Value, optional_listeners, proxies};
 use crate::text;
 use crate::traces::Collector;
 use base::{ClusterId, NodeId};
-use gateway::resp::{ClusterMode, Discovery};
 use host::local::Security;
 use host::proxies::ByListener;
 use host::sizing::{self, Sharing, Sizes};
 use kit::secrets::Keys;
+use kit::settings::{self as declared, Configured, Given};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -275,7 +274,7 @@ impl Loaded {
                     || matches!(setting.section, "listen" | "storage" | "secrets" | "proxies")
                     || matches!(setting.full_name, sizing::REQUESTS | sizing::IO_THREADS)
                     || sql::cache_sizes(0).iter().any(|(name, _)| *name == setting.full_name)
-                    || matches!(setting.kind, Kind::List(_));
+                    || matches!(setting.kind, Kind::Plain(declared::Kind::List(_)));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
             }
@@ -299,9 +298,6 @@ impl Loaded {
         let security = Security {
             proxies: self.proxies(&mut problems),
             keys: self.keys(&mut problems),
-            metrics_need_login: self.text("auth.metrics") == "login",
-            ids_for_anyone: self.text("auth.ids") == "open",
-            session_lifetime: Duration::from_secs(self.number("auth.session_s")),
             compared: super::scope::compared(self, password.as_deref(), &zookeeper_users),
         };
         let closed = password.is_some() || self.login_required();
@@ -333,15 +329,13 @@ impl Loaded {
             zookeeper: self.address("listen.zookeeper"),
             http: self.address("listen.http"),
             listeners: self.addresses("listen", optional_listeners()),
-            services: super::services::values(|name| Some(self.values.get(name)?.0.clone())),
+            settings: self.configured(),
             cluster: ClusterId(self.cluster()),
             peers,
             secret,
             audit: self.path("audit.file").map(|path| host::Audit {
                 path,
                 bytes_max: self.numbers().get("audit.rotate_bytes").copied(),
-                key_writes: self.text("audit.key_writes") == "on",
-                service_writes: self.text("audit.service_writes") == "on",
             }),
             collector: match self.values.get("traces.endpoint") {
                 Some((Value::Text(url), _)) => Some(Collector::parse(url).expect("it was read")),
@@ -354,37 +348,39 @@ impl Loaded {
             security,
             zookeeper_users,
             zookeeper_open_to_anyone: self.is_tree_open_to_anyone(),
-            zookeeper_linearizable: self.text("zookeeper.reads") == "linearizable",
             zookeeper_words: self.shows(&["listen.zookeeper"]),
             zookeeper_names: self.shows(&["listen.zookeeper", "listen.http"]),
-            zookeeper_quotas: self.text("zookeeper.quotas") == "enforced",
             zookeeper_super: match self.values.get("auth.zookeeper_super") {
                 Some((Value::Secret(digest), _)) => Some(digest.clone()),
                 _ => None,
             },
             compresses_tables: self.text("storage.compression") == "lz4",
-            holds_upgrade: self.text("upgrade.finalize") == "manual",
             lease_reads: self.text("raft.reads") == "lease",
-            multicast_channels: self.list("pubsub.multicast_channels").to_vec(),
-            discovery: self.discovery(),
             numbers: self.numbers(),
             log_level: self.text("logging.level").parse().expect("a choice of the table"),
         })
     }
 
-    fn discovery(&self) -> Discovery {
-        let cluster_mode = match self.text("redis.cluster_mode") {
-            "on" => ClusterMode::On,
-            "announced" => ClusterMode::Announced,
-            _ => ClusterMode::Off,
+    /// What the node uses where the cluster stores nothing, and shows to administrators. The values
+    /// of the kind [`Kind::Secret`] are hidden.
+    fn configured(&self) -> Configured {
+        let given = |(value, origin): &(Value, Origin)| Given {
+            value: Some(match value {
+                Value::Number(number) => declared::Value::Number(*number),
+                Value::Text(text) => declared::Value::Text(text.clone()),
+                Value::List(items) => declared::Value::List(items.clone()),
+                other => declared::Value::Text(other.to_string().replace('"', "")),
+            }),
+            origin: match origin {
+                Origin::Default | Origin::Derived(_) => declared::Origin::Default,
+                Origin::File(_) => declared::Origin::File,
+                Origin::Variable(_) => declared::Origin::Environment,
+                Origin::Flag(_) => declared::Origin::Flag,
+            },
         };
-        let sentinel_masters = match self.values.get("redis.sentinel_masters") {
-            Some((Value::List(names), _)) if !names.is_empty() => names.clone(),
-            _ => Discovery::default().sentinel_masters,
-        };
-        let lists_all_clients = self.text("redis.client_list") == "cluster";
-        let shows_replicas_to_all = self.text("redis.replicas_shown_to") == "all";
-        Discovery { sentinel_masters, cluster_mode, shows_replicas_to_all, lists_all_clients }
+        let mut all = super::services::unconfigured();
+        all.extend(self.values.iter().map(|(name, value)| ((*name).to_owned(), given(value))));
+        all
     }
 
     /// Whether no source gives a setting that has a default.

@@ -1,7 +1,8 @@
 //! The configuration of a node: one file, every setting in one table, and four places a setting can
 //! come from.
 //!
-//! A flag beats an environment variable, which beats the file, which beats the default. The table
+//! A flag beats an environment variable, which beats the file, which beats the default. A value
+//! that the cluster [stores](kit::settings) comes between the flag and the variable. The table
 //! in [`settings`] says for each setting its name, what it takes, its default and what it is for;
 //! the commented file that `underpin init` writes, the names of the environment variables,
 //! `config show` and every complaint about a wrong value are made from it, so they can't disagree.
@@ -72,8 +73,8 @@ pub struct Config {
     pub listeners: BTreeMap<&'static str, Address>,
     /// The addresses that clients are told instead of those of the listeners.
     pub advertised: host::services::Advertised,
-    /// The values of each service's settings.
-    pub services: BTreeMap<&'static str, kit::Settings>,
+    /// Every setting's value and origin, for the services and the host.
+    pub settings: kit::settings::Configured,
     /// The cluster.
     pub cluster: ClusterId,
     /// Every node's peer address, this one's included.
@@ -98,26 +99,16 @@ pub struct Config {
     pub zookeeper_users: BTreeMap<String, String>,
     /// Whether ZooKeeper's clients do without `password`.
     pub zookeeper_open_to_anyone: bool,
-    /// Whether reads of the tree see everything that was acknowledged before.
-    pub zookeeper_linearizable: bool,
     /// Whether all four letter words are answered.
     pub zookeeper_words: bool,
     /// Whether HTTP names the tree's clients, and the paths that they watch.
     pub zookeeper_names: bool,
-    /// Whether hard quotas of the tree are enforced.
-    pub zookeeper_quotas: bool,
     /// Who may do everything in the tree.
     pub zookeeper_super: Option<String>,
     /// Whether strong reads may rest on a leader's lease.
     pub lease_reads: bool,
-    /// Whether an upgrade waits for `underpin upgrade finalize`.
-    pub holds_upgrade: bool,
     /// Whether new tables are compressed.
     pub compresses_tables: bool,
-    /// Patterns of the channels that are published over a multicast tree.
-    pub multicast_channels: Vec<String>,
-    /// How Redis clients in Sentinel or Cluster mode find a node.
-    pub discovery: gateway::resp::Discovery,
     /// Settings without a field of their own here: limits and tuning, by their full name.
     pub numbers: BTreeMap<&'static str, u64>,
     /// How much is logged.

@@ -1,9 +1,9 @@
-//! Which settings belong to the whole cluster, and which of those protect it.
+//! Which settings a joining node takes over, and which the status compares between the nodes.
 
 use super::layers::{Loaded, Origin};
-use super::settings::{Kind, Setting};
+use super::settings::{Kind, SETTINGS, Setting};
 use super::value::Value;
-use host::differences::Compared;
+use host::differences::{Compared, UNSET};
 use std::collections::BTreeMap;
 
 /// The settings that depend on a machine, besides its addresses and files.
@@ -26,33 +26,34 @@ const OF_MACHINE: [&str; 16] = [
     "cluster.peers",
 ];
 
-/// The settings that protect the cluster. Each is compared between the nodes that have one of the
-/// settings beside it, or between all nodes if none is named.
-const PROTECTIVE: [(&str, &[&str]); 18] = [
-    ("auth.login", &[]),
-    ("auth.metrics", &[]),
-    ("auth.ids", &[]),
+/// The undeclared settings in which nodes must not differ. A declaration says that itself.
+const COMPARED: [&str; 12] = [
+    "auth.login",
+    "listen.zookeeper_open_to",
+    "secrets.key_file",
+    "peer_tls.mode",
+    "tls.client_ca",
+    "tls.client_user",
+    "audit.file",
+    "proxies.user_header",
+    "proxies.user_header_from",
+    "zookeeper.words",
+    "raft.support_ms",
+    "raft.reads",
+];
+
+/// Each of these is compared only between the nodes that have one of the settings beside it.
+const CONDITIONS: [(&str, &[&str]); 6] = [
     ("listen.zookeeper_open_to", &["auth.password", "auth.password_file"]),
-    ("auth.session_s", &[]),
-    ("secrets.key_file", &[]),
-    ("peer_tls.mode", &[]),
     ("tls.client_ca", &["tls.certificate"]),
     ("tls.client_user", &["tls.certificate"]),
-    ("audit.file", &[]),
     ("audit.key_writes", &["audit.file"]),
     ("audit.service_writes", &["audit.file"]),
-    ("proxies.user_header", &[]),
-    ("proxies.user_header_from", &[]),
-    ("zookeeper.words", &[]),
-    ("sql.account_hosts", &[]),
-    ("coordinator.allowed_hosts", &[]),
     ("kafka.open_to_anyone_as", &["listen.kafka", "tls.kafka"]),
 ];
 
 /// The lists that name the listeners behind proxies.
 pub const PROXIED: [&str; 2] = ["proxies.proxy_protocol", "proxies.forwarded_headers"];
-
-const UNSET: &str = "not set";
 
 /// The values that a joining node takes over as they are. A new setting is among them unless it is
 /// listed as a machine's.
@@ -89,11 +90,13 @@ pub fn compared(
         None => UNSET.to_owned(),
     };
     let mut compared = Compared::default();
-    for (name, needs) in PROTECTIVE {
-        if needs.is_empty() || needs.iter().any(|it| set.contains_key(it)) {
-            compared.shown.insert(name.to_owned(), show(name));
-        }
-    }
+    let applies = |name: &&str| {
+        let needs = CONDITIONS.iter().filter(|(of, _)| of == name);
+        needs.into_iter().all(|(_, any)| any.iter().any(|it| set.contains_key(it)))
+    };
+    compared.shown.extend(COMPARED.into_iter().filter(applies).map(|it| (it.to_owned(), show(it))));
+    let declared = SETTINGS.iter().filter(|it| it.declared.is_some_and(|it| !it.may_differ));
+    compared.declared = declared.map(|it| it.full_name).filter(applies).collect();
     for listener in set.keys().filter(|name| super::proxies::check_listener(name).is_ok()) {
         let names_it = |list: &&str| matches!(set.get(list), Some((_, Value::List(items))) if items.iter().any(|it| it == listener));
         let lists = Vec::from_iter(PROXIED.into_iter().filter(names_it)).join(" and ");
@@ -129,8 +132,8 @@ pub fn users_file(users: &BTreeMap<String, String>) -> String {
 #[cfg(test)]
 #[test]
 fn the_lists_name_settings_that_exist() {
-    let protective = PROTECTIVE.iter().flat_map(|(name, needs)| needs.iter().chain([name]));
-    for name in protective.chain(&OF_MACHINE).chain(&PROXIED) {
-        assert!(super::settings::SETTINGS.iter().any(|it| it.full_name == *name), "{name}");
+    let conditions = CONDITIONS.iter().flat_map(|(name, needs)| needs.iter().chain([name]));
+    for name in conditions.chain(&COMPARED).chain(&OF_MACHINE).chain(&PROXIED) {
+        assert!(SETTINGS.iter().any(|it| it.full_name == *name), "{name}");
     }
 }

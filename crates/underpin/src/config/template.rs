@@ -3,6 +3,7 @@
 
 use super::settings::{Kind, SETTINGS, Setting, sections};
 use super::value::quoted;
+use kit::settings::Kind::{List, Number};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -12,7 +13,8 @@ pub fn template(set: &BTreeMap<&str, String>) -> String {
         "# Configuration of one Underpin node. Commented lines show defaults. Each setting can \
          also\n# come from an environment variable, UNDERPIN_SECTION__KEY, or from --set \
          section.key=value.\n# `underpin config check` validates it; `underpin config show \
-         --origin` shows the effective values.\n",
+         --origin` shows the effective values. A value that `underpin config set`\n# stores in \
+         the cluster wins over this file.\n",
     );
     for section in sections() {
         write!(out, "\n[{section}]\n").expect("a String takes everything");
@@ -32,8 +34,10 @@ pub fn template(set: &BTreeMap<&str, String>) -> String {
 
 fn shown_default(setting: &Setting) -> String {
     match setting.kind {
-        Kind::Number(..) if !setting.default.is_empty() => setting.default.to_owned(),
-        Kind::List(_) => setting.default_value().map_or("[]".to_owned(), |list| list.to_string()),
+        Kind::Plain(Number(..)) if !setting.default.is_empty() => setting.default.to_owned(),
+        Kind::Plain(List(_)) => {
+            setting.default_value().map_or("[]".to_owned(), |list| list.to_string())
+        }
         _ => quoted(setting.default),
     }
 }

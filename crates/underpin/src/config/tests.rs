@@ -73,24 +73,20 @@ fn the_defaults_of_the_table_are_those_of_the_parts() {
     let said = |tuning: &Tuning| format!("{tuning:#?}");
     assert_eq!(
         said(&crate::tuning::of(&config)),
-        said(&Tuning {
-            request_memory_bytes: 256 << 20,
-            drain: std::time::Duration::from_secs(2),
-            ..Tuning::default()
-        })
+        said(&Tuning { request_memory_bytes: 256 << 20, ..Tuning::default() })
     );
 }
 
 #[test]
 fn log_storage_and_raft_can_be_set() {
     let set = "[log]\nsegment_bytes = \"10 MiB\"\nretention_bytes = 0\n\
-               [storage]\nmemtable_bytes = \"1 MiB\"\nflush_log_bytes = \"512 KiB\"\n\
+               [storage]\nmemtable_bytes = \"1 MiB\"\n\
                row_cache_bytes = 0\nblock_cache_bytes = \"2 MiB\"\n\
                [raft]\nsupport_ms = 1000\nelection_ms = 200\n";
     let config = Folder::new("tuning", &format!("{MINIMAL}{set}")).load().ok().unwrap();
     let Tuning { node, disk, .. } = crate::tuning::of(&config);
     assert_eq!((disk.wal.segment_bytes, node.raft.retain_bytes_max), (10 << 20, 0));
-    assert_eq!((node.engine.memtable_bytes, node.flush_log_bytes), (1 << 20, 512 << 10));
+    assert_eq!(node.engine.memtable_bytes, 1 << 20);
     assert_eq!(node.memtables_bytes_max, 4 << 20);
     assert_eq!((node.engine.cache_bytes, disk.tables.cache_bytes), (0, 2 << 20));
     assert_eq!(node.liveness.support_ns, 1_000_000_000);
@@ -102,7 +98,9 @@ fn log_storage_and_raft_can_be_set() {
 fn the_caches_of_sql_follow_the_memory_unless_they_are_set() {
     let set = "[storage]\nmemory_bytes = \"8 GiB\"\n[sql]\nrange_cache_bytes = 0\n";
     let config = Folder::new("sql-caches", &format!("{MINIMAL}{set}")).load().ok().unwrap();
-    let sql = &crate::tuning::services(&config, 1)["sql"];
+    let sections = host::settings::sections(crate::services::ALL);
+    let sql =
+        kit::Settings::new(sections, crate::tuning::settings(&config, 1), false).section("sql");
     assert_eq!(["row_cache_bytes", "range_cache_bytes"].map(|key| sql.number(key)), [1 << 30, 0]);
 }
 

@@ -4,6 +4,7 @@ use super::settings::Kind;
 use crate::traces::Collector;
 pub use host::Address;
 pub use kit::cli::units::parse_size as bytes;
+use kit::settings::Kind::{Bytes, Choice, List, Number, Text};
 use std::collections::BTreeMap;
 use std::fmt;
 use toml::de::DeValue;
@@ -11,13 +12,13 @@ use toml::de::DeValue;
 /// A setting's value.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Value {
-    /// Of [`Kind::Number`] and [`Kind::Bytes`].
+    /// A number or a size.
     Number(u64),
     /// Of [`Kind::Address`].
     Address(Address),
-    /// Of [`Kind::Path`], [`Kind::Collector`], [`Kind::Header`] and [`Kind::Choice`].
+    /// Of [`Kind::Path`], [`Kind::Collector`] and [`Kind::Header`], a choice or a text.
     Text(String),
-    /// Of [`Kind::List`].
+    /// A list.
     List(Vec<String>),
     /// Of [`Kind::Secret`].
     Secret(String),
@@ -49,6 +50,16 @@ impl fmt::Display for Value {
     }
 }
 
+impl From<kit::settings::Value> for Value {
+    fn from(value: kit::settings::Value) -> Value {
+        match value {
+            kit::settings::Value::Number(number) => Value::Number(number),
+            kit::settings::Value::Text(text) => Value::Text(text),
+            kit::settings::Value::List(items) => Value::List(items),
+        }
+    }
+}
+
 /// A TOML string of `text`.
 pub fn quoted(text: &str) -> String {
     let mut out = String::from("\"");
@@ -67,14 +78,7 @@ impl Value {
     /// Reads the text of an environment variable or a flag.
     pub fn from_text(kind: Kind, text: &str) -> Result<Value, String> {
         match kind {
-            Kind::Number(min, max) => Value::number(text.parse().ok(), text, min, max),
-            Kind::Bytes(min, max) => match bytes(text.trim()) {
-                Some(bytes) => Value::number(Some(bytes), text, min, max),
-                None => Err(format!(
-                    "`{text}` is not a size: write a whole number of bytes, or of KB, MB, GB, \
-                 KiB, MiB or GiB"
-                )),
-            },
+            Kind::Plain(kind) => kind.parse(text).map(Value::from),
             Kind::Address => Address::parse(text).map(Value::Address),
             Kind::Path if text.is_empty() => Err("is empty".into()),
             Kind::Path => Ok(Value::Text(text.to_owned())),
@@ -87,31 +91,19 @@ impl Value {
                 pair.split_once('=')
                     .ok_or_else(|| format!("`{pair}` is not of the form 1=host:port"))
             })),
-            Kind::List(_)
-                if ["[\"", "['"].iter().any(|it| text.replace(' ', "").starts_with(it)) =>
-            {
-                Err("the list has brackets and quotes, which only a file takes; write it as a,b,c"
-                    .into())
-            }
-            Kind::List(check) => Value::list(
-                check,
-                text.split(',').map(str::trim).filter(|it| !it.is_empty()).map(Ok),
-            ),
-            Kind::Choice(words) => {
-                let known = words.iter().find(|word| word.eq_ignore_ascii_case(text.trim()));
-                let known =
-                    known.ok_or_else(|| format!("`{text}` is not one of {}", words.join(", ")))?;
-                Ok(Value::Text((*known).to_owned()))
-            }
         }
     }
 
     /// Reads what stands in a file.
     pub fn from_toml(kind: Kind, value: &DeValue<'_>) -> Result<Value, String> {
         match (kind, value) {
-            (Kind::Number(min, max) | Kind::Bytes(min, max), DeValue::Integer(integer)) => {
-                let number = u64::from_str_radix(integer.as_str(), integer.radix()).ok();
-                Value::number(number, integer.as_str(), min, max)
+            (
+                Kind::Plain(plain @ (Number(..) | Bytes(..) | Text(_))),
+                DeValue::Integer(integer),
+            ) => {
+                let number = i128::from_str_radix(integer.as_str(), integer.radix());
+                let text = number.map_or_else(|_| integer.as_str().to_owned(), |it| it.to_string());
+                plain.parse(&text).map(Value::from)
             }
             (Kind::Peers, DeValue::Table(table)) => {
                 Value::peers(table.iter().map(|(node, address)| match address.get_ref() {
@@ -121,35 +113,19 @@ impl Value {
                     }
                 }))
             }
-            (Kind::List(check), DeValue::Array(items)) => Value::list(
-                check,
-                items.iter().map(|item| match item.get_ref() {
+            (Kind::Plain(list @ List(_)), DeValue::Array(items)) => {
+                let texts = items.iter().map(|item| match item.get_ref() {
                     DeValue::String(text) => Ok(text.as_ref()),
                     other => Err(mismatch(kind, other)),
-                }),
-            ),
-            (Kind::Number(..), other) => Err(mismatch(kind, other)),
+                });
+                list.read(&texts.collect::<Result<_, _>>()?).map(Value::from)
+            }
+            (Kind::Plain(Number(..)), other) => Err(mismatch(kind, other)),
             (kind, DeValue::String(text)) if !matches!(kind, Kind::Peers) => {
                 Value::from_text(kind, text)
             }
             (kind, other) => Err(mismatch(kind, other)),
         }
-    }
-
-    fn number(number: Option<u64>, text: &str, min: u64, max: u64) -> Result<Value, String> {
-        match number {
-            Some(number) if (min..=max).contains(&number) => Ok(Value::Number(number)),
-            Some(number) => Err(format!("{number} is not between {min} and {max}")),
-            None => Err(format!("`{text}` is not a number between {min} and {max}")),
-        }
-    }
-
-    fn list<'a>(
-        check: fn(&str) -> Result<(), String>,
-        items: impl Iterator<Item = Result<&'a str, String>>,
-    ) -> Result<Value, String> {
-        let checked = items.map(|item| item.and_then(|item| check(item).map(|()| item.to_owned())));
-        checked.collect::<Result<_, _>>().map(Value::List)
     }
 
     fn cluster(text: &str) -> Result<Value, String> {
@@ -179,13 +155,13 @@ impl Value {
 
 fn mismatch(kind: Kind, found: &DeValue<'_>) -> String {
     let expected = match kind {
-        Kind::Number(..) => "a whole number",
-        Kind::Bytes(..) => "a number of bytes, such as 4096 or \"4 MiB\"",
+        Kind::Plain(Number(..)) => "a whole number",
+        Kind::Plain(Bytes(..)) => "a number of bytes, such as 4096 or \"4 MiB\"",
         Kind::Address => "\"host:port\"",
         Kind::Path => "a path in quotes",
         Kind::Collector => "an address such as \"http://127.0.0.1:4318\"",
-        Kind::Secret | Kind::Header | Kind::Choice(_) => "text in quotes",
-        Kind::List(_) => "a list of texts, such as [\"a\", \"b\"]",
+        Kind::Secret | Kind::Header | Kind::Plain(Choice(_) | Text(_)) => "text in quotes",
+        Kind::Plain(List(_)) => "a list of texts, such as [\"a\", \"b\"]",
         Kind::Cluster => "32 hexadecimal digits in quotes",
         Kind::Peers => "a table such as { 1 = \"db1:7400\", 2 = \"db2:7400\" }",
     };
@@ -220,7 +196,7 @@ mod tests {
         for text in ["2M", "1.5 GiB", "much", "99999999999 GiB", ""] {
             assert_eq!(bytes(text), None, "{text}");
         }
-        let wrong = Value::from_text(Kind::Bytes(1, 100), "2M").err().unwrap();
+        let wrong = Value::from_text(Kind::Plain(Bytes(1, 100)), "2M").err().unwrap();
         assert!(wrong.contains("KB, MB, GB, KiB, MiB or GiB"), "{wrong}");
     }
 

@@ -18,6 +18,7 @@ use host::local::{self, Local, Setup, Tuning};
 use host::services::{Advertised, Threads};
 use host::sizing::{self, Sharing, Sizes};
 use kit::Listener;
+use kit::settings::{Configured, Given, Origin};
 use runtime::{Bind, ClockTest, Exit as End};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
@@ -44,7 +45,7 @@ pub struct Cluster {
     notes: Vec<String>,
     watch: Watch,
     tuning: Tuning,
-    services: BTreeMap<&'static str, kit::Settings>,
+    settings: Configured,
     connections: Connections,
     /// Last, so that the data goes after the nodes.
     place: Place,
@@ -56,15 +57,16 @@ const READY_MAX: Duration = Duration::from_secs(30);
 impl Cluster {
     /// Binds ports, makes or opens the data, starts the nodes.
     pub fn start(args: &Args) -> Result<Cluster, Failed> {
-        Cluster::start_with(args, crate::config::services::dev_values())
+        Cluster::start_with(args, crate::config::services::unconfigured())
     }
 
-    /// The same with these settings of the services.
-    pub fn start_with(
-        args: &Args,
-        services: BTreeMap<&'static str, kit::Settings>,
-    ) -> Result<Cluster, Failed> {
+    /// The same with these settings.
+    pub fn start_with(args: &Args, mut settings: Configured) -> Result<Cluster, Failed> {
         let (listen, peers) = (Listen::of(args)?, Peers::bind()?);
+        if listen.password.is_none() {
+            let open = Given { value: Some("open".into()), origin: Origin::Default };
+            settings.insert("auth.metrics".into(), open);
+        }
         let known = peers.addresses.clone();
         let place = Place::open(args.data.as_deref(), args.nodes, |nodes| {
             known.iter().take(nodes as usize).map(|(id, at)| (*id, at.to_string())).collect()
@@ -85,7 +87,7 @@ impl Cluster {
             notes: Vec::new(),
             watch: Watch::default(),
             tuning: Tuning::default().sized(sizes),
-            services,
+            settings,
             connections: Connections::of_process(nodes, crate::services::ALL),
             place,
         };
@@ -169,17 +171,14 @@ impl Cluster {
             advertised: Advertised { plain, ..Advertised::default() },
             dev: true,
             declarations: self.declarations,
-            services: self.services.clone(),
+            settings: self.settings.clone(),
             peers: peers.collect(),
             client_address: self.listen.public(own.resp).to_string(),
             secret: self.place.secret.clone(),
             peer_tls: None, // All in one process.
             password: self.listen.password.clone(),
             login_required: self.listen.is_exposed(),
-            security: local::Security {
-                metrics_need_login: self.listen.password.is_some(),
-                ..local::Security::default()
-            },
+            security: local::Security::default(),
             audit: None,
             certificates: Vec::new(),
             traces: None,

@@ -6,6 +6,7 @@ use super::ports::ServicePorts;
 use crate::cli::Done;
 use crate::format::draw_secret;
 use kit::extract::TemporaryNode;
+use kit::settings::{Given, Origin};
 use std::net::Ipv4Addr;
 
 /// Starts an empty node on free loopback ports, with a random password and its data in `TMPDIR`.
@@ -28,9 +29,10 @@ pub fn with_temporary_node(work: &mut dyn FnMut(&TemporaryNode) -> Done) -> Done
         log: tracing::Level::ERROR,
         command: Vec::new(),
     };
-    let mut services = crate::config::services::dev_values();
-    services.entry(sql::SERVICE.name).or_default().numbers.insert(sql::SERVES_BACKUP, 1);
-    let mut cluster = Cluster::start_with(&args, services)?;
+    let mut settings = crate::config::services::unconfigured();
+    let name = format!("{}.{}", sql::SERVICE.name, sql::SERVES_BACKUP);
+    settings.insert(name, Given { value: Some("yes".into()), origin: Origin::Flag });
+    let mut cluster = Cluster::start_with(&args, settings)?;
     let done = cluster.await_ready().and_then(|()| {
         let node = cluster.addresses().remove(0);
         let services = node.services.iter().map(|(listener, address)| (listener.name, *address));

@@ -92,7 +92,7 @@ impl Inherited {
         for (name, value) in json["values"].as_object()? {
             let setting = SETTINGS.iter().find(|it| it.full_name == name)?;
             let value = match setting.kind {
-                Kind::List(_) => {
+                Kind::Plain(kit::settings::Kind::List(_)) => {
                     Value::List(value.as_array()?.iter().map(text).collect::<Option<_>>()?)
                 }
                 kind => Value::from_text(kind, value.as_str()?).ok()?,

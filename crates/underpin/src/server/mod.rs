@@ -131,7 +131,7 @@ fn setup(
         advertised: config.advertised.clone(),
         dev: false,
         declarations: crate::services::ALL,
-        services: crate::tuning::services(config, nodes),
+        settings: crate::tuning::settings(config, nodes),
         peers: config.peers.iter().map(|(node, peer)| (*node, peer.to_string())).collect(),
         client_address: config.resp_advertised.as_ref().map(Address::to_string).unwrap_or_default(),
         secret: config.secret.clone(),
@@ -155,15 +155,10 @@ fn setup(
 
 fn zookeeper(config: &Config) -> zookeeper::Options {
     let mut options = zookeeper::Options {
-        tick_ms: u32::try_from(config.number("zookeeper.tick_ms")).unwrap_or(u32::MAX),
         super_digest: config.zookeeper_super.clone(),
         passwords: config.zookeeper_users.clone(),
         is_open_to_anyone: config.zookeeper_open_to_anyone,
-        linearizable: config.zookeeper_linearizable,
         names: config.zookeeper_names,
-        quotas_bind: config.zookeeper_quotas,
-        frame_bytes_max: usize::try_from(config.number("zookeeper.frame_bytes_max"))
-            .unwrap_or(usize::MAX),
         ..zookeeper::Options::default()
     };
     if config.zookeeper_words {

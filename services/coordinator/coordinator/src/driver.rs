@@ -18,6 +18,7 @@ use crate::transaction::progress::{self, Call, Context, Outcome, Policy};
 use base::Backoff;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use handle::Live;
 use handle::db::{self, Database, Version};
 use kit::metrics::Registry;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ pub struct Options {
 /// Moves transactions forward on one node.
 pub struct Driver {
     pub db: Database,
-    pub options: Options,
+    pub options: Live<Options>,
     pub participants: Arc<dyn Participants>,
     pub counters: Counters,
     budgets: RetryBudgets,
@@ -77,11 +78,12 @@ impl<F: Fn(Option<Transaction>, &Context<'_>) -> Result<Transaction> + Sync> Cha
 impl Driver {
     pub fn new(
         db: Database,
-        options: Options,
+        options: Live<Options>,
         participants: Arc<dyn Participants>,
         metrics: &Registry,
     ) -> Driver {
-        let budgets = RetryBudgets::new(options.retries_per_second);
+        let own = options.clone();
+        let budgets = RetryBudgets::new(Live::new(move || own.get().retries_per_second));
         Driver { db, options, participants, counters: Counters::new(metrics), budgets }
     }
 
@@ -120,7 +122,7 @@ impl Driver {
             };
             let step = Step { row, version, calls, bytes: value.len() };
             let put = |to: &db::Transaction| {
-                store::put(to, old.as_ref(), &step.row, value, self.options.retention);
+                store::put(to, old.as_ref(), &step.row, value, self.options.get().retention);
             };
             match self.db.commit_if(&BUCKET, &[(store::row_key(gid), version)], put).await {
                 Ok(version) => return Ok(self.committed(step, version)),
@@ -188,7 +190,7 @@ impl Driver {
     ) -> Result<(Row, Vec<Call>, Option<Bytes>)> {
         let context = Context {
             now_ms,
-            policy: &self.options.policy,
+            policy: &self.options.get().policy,
             random: &|| self.db.random(),
             admit_retry: &|url| self.budgets.admit(url, self.db.now()),
         };

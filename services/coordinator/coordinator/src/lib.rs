@@ -40,7 +40,6 @@ mod transaction;
 use coordinator::Coordinator;
 use driver::Driver;
 use kit::{Context, Service, Started, Tab};
-use participants::allow::AllowedHosts;
 use participants::connect::Guard;
 use participants::network::Network;
 use std::sync::Arc;
@@ -68,17 +67,19 @@ pub const SERVICE: Service = Service {
 
 fn start(context: &Context) -> Result<Started, String> {
     let settings = context.settings();
-    let allowed = AllowedHosts::parse(settings.list("allowed_hosts"))?;
-    // A node that may call nobody leaves due transactions to the others, and costs nothing idle.
-    let scans = !allowed.is_empty();
-    let calls_max = usize::try_from(settings.number("calls_per_destination")).unwrap_or(1);
-    let network = Arc::new(Network::new(Guard::new(allowed, context.clone()), calls_max)?);
+    let allowed = settings.live(settings::allowed_hosts);
+    let calls_max =
+        settings.live(|it| usize::try_from(it.number("calls_per_destination")).unwrap_or(1));
+    let network = Arc::new(Network::new(Guard::new(allowed, context.clone()), calls_max));
     check_back::serve(context, network.clone());
-    let (db, options) = (context.database().clone(), settings::options(settings));
+    let (db, options) = (context.database().clone(), settings.live(settings::options));
     let coordinator = Coordinator::new(Driver::new(db, options, network, context.metrics()));
-    if scans {
-        coordinator.scan();
-    }
+    let (settings, scanning) = (settings.clone(), coordinator.clone());
+    context.database().spawn(async move {
+        // A node that may call nobody leaves due transactions to the others, and costs nothing idle.
+        settings.until(|it| !settings::allowed_hosts(it).is_empty()).await;
+        scanning.scan();
+    });
     context.probe_bucket(store::BUCKET);
     let node = api::Node { context: context.clone(), coordinator };
     Ok(Started {

@@ -1,6 +1,7 @@
 //! Limits that keep a failing participant, or a flood of requests, from using up a node.
 
 use crate::error::{Error, Result};
+use handle::Live;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,7 +18,7 @@ const TASK_BYTES: usize = 24 << 10;
 /// gets an answer lifts the limit, so a backlog drains at full speed.
 #[derive(Debug)]
 pub struct RetryBudgets {
-    per_second: u32,
+    per_second: Live<u32>,
     /// For each failing destination: the current second, and the retries admitted in it.
     failing: Mutex<BTreeMap<String, (u64, u32)>>,
 }
@@ -31,7 +32,7 @@ pub struct InFlight(Arc<AtomicUsize>);
 pub struct Share(Arc<AtomicUsize>, usize);
 
 impl RetryBudgets {
-    pub fn new(per_second: u32) -> RetryBudgets {
+    pub fn new(per_second: Live<u32>) -> RetryBudgets {
         RetryBudgets { per_second, failing: Mutex::default() }
     }
 
@@ -56,7 +57,7 @@ impl RetryBudgets {
             (*second, *used) = (now.as_secs(), 0);
         }
         *used = used.saturating_add(1);
-        *used <= self.per_second
+        *used <= self.per_second.get()
     }
 }
 
@@ -96,7 +97,7 @@ mod tests {
 
     #[test]
     fn retries_are_limited_for_each_failing_destination() {
-        let budgets = RetryBudgets::new(3);
+        let budgets = RetryBudgets::new(3.into());
         let admitted = |url, second| {
             (0..10).filter(|_| budgets.admit(url, Duration::from_secs(second))).count()
         };

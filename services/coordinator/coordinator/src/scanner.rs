@@ -32,7 +32,7 @@ pub async fn run(driver: Arc<Driver>) {
     let (mut from_ms, mut was_paused) = (0, false);
     for pass in 0..=u64::MAX {
         // The jitter keeps nodes from scanning in step.
-        let interval = driver.options.scan_interval;
+        let interval = driver.options.get().scan_interval;
         let share = u32::try_from(driver.db.random() % 100).unwrap_or(0);
         driver.db.sleep(interval / 2 + interval * share / 100).await;
         let is_paused = CALLS.count(&driver.db, 1).await.map_or(was_paused, |count| count > 0);

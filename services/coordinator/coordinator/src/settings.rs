@@ -3,7 +3,7 @@
 use crate::driver::Options;
 use crate::participants::allow::AllowedHosts;
 use crate::transaction::progress::Policy;
-use kit::{Setting, SettingKind, Settings};
+use kit::{Setting, Settings};
 use std::time::Duration;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -11,16 +11,10 @@ const YEAR_MS: u64 = 365 * 24 * HOUR_MS;
 
 /// The declarations.
 pub const SETTINGS: &[Setting] = &[
-    Setting {
-        key: "allowed_hosts",
-        kind: SettingKind::List(|entry| AllowedHosts::parse(&[entry]).map(drop)),
-        default: "",
-        dev: Some("localhost,127.0.0.0/8,::1"),
-        about: &[
+    Setting::list("allowed_hosts", |entry| AllowedHosts::parse(&[entry]).map(drop), "").dev("localhost,127.0.0.0/8,::1").about(&[
             "The hosts that the transaction coordinator may call: names (bank, bank:8080, *.svc.local),",
-            "IP addresses and networks (10.0.0.0/8). Use the same list on every node.",
-        ],
-    },
+            "IP addresses and networks (10.0.0.0/8).",
+        ]),
     number(
         "timeout_ms",
         "35000",
@@ -74,6 +68,11 @@ pub const SETTINGS: &[Setting] = &[
     ),
 ];
 
+/// The hosts that may be called.
+pub fn allowed_hosts(settings: &Settings) -> AllowedHosts {
+    AllowedHosts::parse(&settings.list("allowed_hosts")).expect("each entry has been checked")
+}
+
 /// The driver's options, from the values of the settings.
 pub fn options(settings: &Settings) -> Options {
     Options {
@@ -97,5 +96,5 @@ const fn number(
     max: u64,
     about: &'static [&'static str],
 ) -> Setting {
-    Setting { key, kind: SettingKind::Number(1, max), default, dev: None, about }
+    Setting::number(key, 1, max, default).about(about)
 }

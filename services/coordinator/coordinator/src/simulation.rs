@@ -140,7 +140,8 @@ async fn world(dbs: Vec<Database>, bug: Option<Bug>) -> std::result::Result<(), 
     let (retention, scan_interval) = (Duration::from_secs(3600), Duration::from_millis(300));
     let options = Options { policy, retention, retries_per_second: 20, scan_interval };
     let node = |db| {
-        let driver = Driver::new(db, options.clone(), Arc::new(banks.clone()), &Default::default());
+        let driver =
+            Driver::new(db, options.clone().into(), Arc::new(banks.clone()), &Default::default());
         Coordinator::new(driver)
     };
     let nodes: Vec<Coordinator> = dbs.into_iter().map(node).collect();

@@ -75,7 +75,8 @@ async fn repair(store: Store) {
             (*locked(&store.0.health), checked) = (None, None);
             continue;
         }
-        let lost = down_since.iter().filter(|(_, since)| now - **since >= options.rebuild_after);
+        let rebuild_after = options.rebuild_after.get();
+        let lost = down_since.iter().filter(|(_, since)| now - **since >= rebuild_after);
         let lost: BTreeSet<u64> = lost.map(|(id, _)| *id).collect();
         let hash = placement::situation(&nodes);
         let situation = Some((hash, lost.clone()));
@@ -113,7 +114,12 @@ async fn rebalance(store: Store) {
     // The situation in which no slot could move, and when to look again all the same.
     let mut stuck: Option<(u64, Duration)> = None;
     let mut goes_on = false;
-    while options.rebalance_bytes_per_second > 0 && (goes_on || tick(&store).await) {
+    while goes_on || tick(&store).await {
+        if options.rebalance_bytes_per_second.get() == 0 {
+            store.0.is_moving_slots.store(false, SeqCst);
+            goes_on = false;
+            continue;
+        }
         let nodes = store.nodes().await;
         let hash = placement::situation(&nodes);
         let is_due = leads(&store, &nodes)
@@ -194,8 +200,9 @@ async fn reclaim(store: Store) {
 /// Does a tick's share of moving between disks. When nothing moves in the whole cluster, it returns
 /// the space that moves have left instead. Returns how long that should take at the limited rate.
 async fn move_fragments(store: &Store) -> io::Result<Duration> {
-    let (rate, tick) = (store.0.options.rebalance_bytes_per_second, store.0.options.tick);
+    let (rate, tick) = (store.0.options.rebalance_bytes_per_second.get(), store.0.options.tick);
     if rate == 0 {
+        store.0.is_moving_fragments.store(false, SeqCst);
         return Ok(Duration::ZERO);
     }
     let budget = (rate as f64 * tick.as_secs_f64()) as u64;
@@ -266,11 +273,11 @@ async fn scrub(store: Store) {
                     tracing::warn!(file = id.file(), %error, "a volume cannot be scrubbed");
                     break;
                 }
-                let pause_us = at.record_bytes() * 1_000_000 / options.scrub_bytes_per_second;
+                let pause_us = at.record_bytes() * 1_000_000 / options.scrub_bytes_per_second.get();
                 db.sleep(Duration::from_micros(pause_us)).await;
             }
         }
-        db.sleep(options.scrub_interval).await;
+        db.sleep_live(&options.scrub_interval).await;
     }
 }
 

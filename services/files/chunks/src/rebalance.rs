@@ -53,13 +53,14 @@ impl Rebalancer {
             let Some((slot, target)) = choose(&pass.nodes, &mut loads, &blob.row) else { continue };
             self.fruitless_ends = 0;
             let is_repairing = locked(&store.0.health).is_none_or(|(health, _)| health.checking);
+            let rate = store.0.options.rebalance_bytes_per_second.get();
             if is_repairing
+                || rate == 0
                 || store.0.stopped.load(SeqCst)
                 || situation(&store.nodes().await) != hash
             {
                 return Ok(true);
             }
-            let rate = store.0.options.rebalance_bytes_per_second;
             let pause = |bytes: u64| Duration::from_secs_f64(bytes as f64 / rate as f64);
             let bytes = blob.row.slot_bytes();
             let paused = pass.relocate(&mut blob, slot, target, pause(Pass::CALL_BYTES)).await?;

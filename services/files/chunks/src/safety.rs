@@ -66,7 +66,7 @@ impl Arrival {
     async fn follow(self, store: Store) {
         let (db, options) = (&store.0.db, &store.0.options);
         let (mut range, mut checked) = (referenced(), 0);
-        let patient_until = db.now() + options.rebuild_after;
+        let patient_until = db.now() + options.rebuild_after.get();
         loop {
             let mut next = range.clone();
             let pause = match awaited(&store, &mut next, db.now() < patient_until).await {

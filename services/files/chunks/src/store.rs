@@ -12,7 +12,7 @@ use crate::{Error, Reader, Writer, locked, maintenance, repair, transfer};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::db::{Database, Transaction};
-use handle::{Later, Pending};
+use handle::{Later, Live, Pending};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -32,13 +32,13 @@ pub struct Options {
     /// Free space that fragments leave to the rest of the node.
     pub reserve_bytes: u64,
     /// How long a node may be down before its slots are rebuilt on others.
-    pub rebuild_after: Duration,
+    pub rebuild_after: Live<Duration>,
     /// The pause between two scrubs of all volumes.
-    pub scrub_interval: Duration,
+    pub scrub_interval: Live<Duration>,
     /// How fast the scrubber reads.
-    pub scrub_bytes_per_second: u64,
+    pub scrub_bytes_per_second: Live<u64>,
     /// How fast slots move between nodes, and fragments between a node's disks. Zero stops both.
-    pub rebalance_bytes_per_second: u64,
+    pub rebalance_bytes_per_second: Live<u64>,
     /// How often the background tasks look for work.
     pub tick: Duration,
 }
@@ -48,10 +48,10 @@ impl Default for Options {
         Options {
             volume_bytes: 256 << 20,
             reserve_bytes: 1 << 30,
-            rebuild_after: Duration::from_secs(600),
-            scrub_interval: Duration::from_secs(7 * 86_400),
-            scrub_bytes_per_second: 16 << 20,
-            rebalance_bytes_per_second: 32 << 20,
+            rebuild_after: Duration::from_secs(600).into(),
+            scrub_interval: Duration::from_secs(7 * 86_400).into(),
+            scrub_bytes_per_second: (16 << 20).into(),
+            rebalance_bytes_per_second: (32 << 20).into(),
             tick: Duration::from_secs(2),
         }
     }

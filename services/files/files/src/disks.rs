@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// The data directory's folder for files, and then the added disks.
 pub fn configured(context: &Context) -> Result<Vec<DiskOptions>, String> {
-    let paths = |key| context.settings().list(key).iter().map(PathBuf::from);
+    let paths = |key| context.settings().list(key).into_iter().map(PathBuf::from);
     let all = Vec::from_iter(std::iter::once(context.directory_path()).chain(paths("disks")));
     let places = Vec::from_iter(all.iter().map(|path| resolve(path)));
     if let Some(twice) = (1..all.len()).find(|at| places[..*at].contains(&places[*at])) {

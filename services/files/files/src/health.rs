@@ -13,8 +13,8 @@ const CHECK_POLL: Duration = Duration::from_millis(20);
 
 pub fn register(context: &Context, namespace: &Namespace) {
     let (db, store, redundancy) =
-        (namespace.db.clone(), namespace.chunks.clone(), namespace.redundancy);
-    context.probe(move || probe(db.clone(), store.clone(), redundancy));
+        (namespace.db.clone(), namespace.chunks.clone(), namespace.redundancy.clone());
+    context.probe(move || probe(db.clone(), store.clone(), redundancy.get()));
     let store = namespace.chunks.clone();
     context.object_to_stopping(move |node| objection_to_stopping(store.clone(), node));
     let (db, arrival) = (namespace.db.clone(), Arrival::start(&namespace.chunks));

@@ -93,7 +93,7 @@ fn start(context: &Context) -> Result<Started, String> {
     let namespace = Namespace {
         db: context.database().clone(),
         chunks: peers::start_store(context, settings::store_options(settings))?,
-        redundancy: settings.choice("redundancy").parse()?,
+        redundancy: settings.live(settings::redundancy),
         events: namespace::events::Events::new(context.database(), context.metrics()),
     };
     let metrics = metrics::Metrics::start(context, &namespace.chunks);

@@ -10,7 +10,7 @@ pub use store::RESTORE;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use kit::handle::db;
-use kit::{Action, Context, Denied, Setting, SettingKind, Started};
+use kit::{Action, Context, Denied, Setting, Started};
 use serde_json::json;
 
 const SUBMIT: Action = Action {
@@ -28,22 +28,11 @@ const WORK: Action =
 pub const ACTIONS: &[Action] = &[SUBMIT, READ, CANCEL, WORK];
 
 pub const SETTINGS: &[Setting] = &[
-    Setting {
-        key: "lease_s",
-        kind: SettingKind::Number(3, 3600),
-        default: "15",
-        dev: None,
-        about: &[
-            "After so many seconds without a heartbeat, a worker's tasks are given to others.",
-        ],
-    },
-    Setting {
-        key: "history_days",
-        kind: SettingKind::Number(0, 3650),
-        default: "7",
-        dev: None,
-        about: &["A finished job is deleted by a later submission after so many days."],
-    },
+    Setting::number("lease_s", 3, 3600, "15").about(&[
+        "After so many seconds without a heartbeat, a worker's tasks are given to others.",
+    ]),
+    Setting::number("history_days", 0, 3650, "7")
+        .about(&["A finished job is deleted by a later submission after so many days."]),
 ];
 
 pub fn start(context: &Context) -> Result<Started, String> {

@@ -14,10 +14,10 @@ use super::{Error, Result};
 use crate::job::{End, Ended, Job, Phase, Report, Submission};
 use crate::locality::{Locations, Nearness};
 use crate::messages::{Assignment, Heartbeat, TaskOutput};
-use kit::Context;
 use kit::handle::db::{Bucket, Database, Range, Transaction, Watch};
 use kit::metrics::Counter;
 use kit::restore::{Link, Rule, UNFINISHED, UNFINISHED_MESSAGE, Whole};
+use kit::{Context, Live};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -38,8 +38,8 @@ pub const RESTORE: &[Rule] = &[Rule::Whole(Whole {
 #[derive(Clone)]
 pub struct Store {
     db: Database,
-    lease_ms: u64,
-    history_ms: u64,
+    lease_ms: Live<u64>,
+    history_ms: Live<u64>,
     submitted: Counter,
     /// In the order of [`End`]'s variants.
     ended: [Counter; 4],
@@ -55,8 +55,8 @@ impl Store {
         let help = "Submissions of jobs that this node accepted.";
         Store {
             db: context.database().clone(),
-            lease_ms: settings.number("lease_s") * 1_000,
-            history_ms: settings.number("history_days") * 86_400_000,
+            lease_ms: settings.live(|it| it.number("lease_s") * 1_000),
+            history_ms: settings.live(|it| it.number("history_days") * 86_400_000),
             submitted: metrics.counter("underpin_jobs_submitted_total", help, &[]),
             ended: ["done", "failed", "lost", "superseded"].map(ended),
         }
@@ -137,7 +137,7 @@ impl Store {
         nearness: &[Nearness],
     ) -> Result<(Option<Assignment>, bool)> {
         let change = |job: &mut Job, now_ms| {
-            let lost = job.expire(now_ms, self.lease_ms);
+            let lost = job.expire(now_ms, self.lease_ms.get());
             (job.lease(worker, nearness, now_ms), lost)
         };
         let (attempt, job) = self.update(id, change).await?;
@@ -220,7 +220,7 @@ impl Store {
 
     /// Deletes up to two old jobs, so that the history shrinks faster than it grows.
     async fn delete_old(&self, now_ms: u64) -> Result<()> {
-        let end = format!("finished/{:016x}", now_ms.saturating_sub(self.history_ms));
+        let end = format!("finished/{:016x}", now_ms.saturating_sub(self.history_ms.get()));
         for (key, row) in self.db.range(&JOBS, &Range::between("finished/", end).limit(2)).await? {
             let id: u64 = decode(&row)?;
             self.db.delete(&JOBS, job_key(id)).await?;

@@ -1,5 +1,6 @@
 //! The store's timeouts and sizes.
 
+use kit::Live;
 use kit::resources::Resources;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub struct Options {
     /// is applied. Further ones wait for it. Default 4,096.
     pub timestamps_ahead: u64,
     /// How long entries stay in the change feed. Default 7 days.
-    pub feed_retention: Duration,
+    pub feed_retention: Live<Duration>,
     /// The memory for values that have been read by key. Default 64 MiB.
     pub cache_bytes: usize,
     /// The memory for ranges that snapshots have read. Default 64 MiB.
@@ -63,7 +64,7 @@ impl Default for Options {
             step_bytes: 512 << 10,
             step_rows: 8_192,
             timestamps_ahead: 4_096,
-            feed_retention: Duration::from_secs(7 * 86_400),
+            feed_retention: Duration::from_secs(7 * 86_400).into(),
             cache_bytes: 64 << 20,
             range_cache_bytes: 64 << 20,
             undo_cache_bytes: 16 << 20,

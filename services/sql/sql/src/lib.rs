@@ -12,7 +12,8 @@ pub use sql_cli::extract::saved_binlog;
 pub use sql_cli::import::Import;
 pub use sql_engine::settings::{SERVES_BACKUP, cache_sizes};
 
-use kit::{Context, Service, Setting, SettingKind, Started, StreamHandler, Tab};
+use kit::settings::{Alias, Scope};
+use kit::{Context, Service, Setting, Started, StreamHandler, Tab};
 use sql_engine::engine::Engine;
 use sql_engine::settings::{ACCOUNT_HOSTS, BINLOG_RETENTION, FENCE_COMMAND, MYSQL};
 use sql_engine::{access, http, restore, wire};
@@ -24,62 +25,26 @@ use std::time::Duration;
 pub const SERVICE: Service = Service {
     name: "sql",
     settings: &[
-        Setting {
-            key: "query_memory",
-            kind: SettingKind::Bytes(1 << 20, 1 << 40),
-            default: "268435456",
-            dev: None,
-            about: &["The memory that one SQL statement may use to sort, join and group rows."],
-        },
-        Setting {
-            key: "row_cache_bytes",
-            kind: SettingKind::Bytes(0, 1 << 40),
-            default: "",
-            dev: Some("67108864"),
-            about: &[
+        Setting::bytes("query_memory", 1 << 20, 1 << 40, "268435456").about(&["The memory that one SQL statement may use to sort, join and group rows."]),
+        Setting::bytes("row_cache_bytes", 0, 1 << 40, "").dev("67108864").of_machine().about(&[
                 "The size of the cache of rows that queries have read by key. If unset, it is 1/8 of",
                 "`storage.memory_bytes`.",
-            ],
-        },
-        Setting {
-            key: "range_cache_bytes",
-            kind: SettingKind::Bytes(0, 1 << 40),
-            default: "",
-            dev: Some("67108864"),
-            about: &[
+            ]),
+        Setting::bytes("range_cache_bytes", 0, 1 << 40, "").dev("67108864").of_machine().about(&[
                 "The size of the cache of index and table ranges that queries have read. If unset, it is",
                 "1/16 of `storage.memory_bytes`.",
-            ],
-        },
-        Setting {
-            key: BINLOG_RETENTION,
-            kind: SettingKind::Number(0, 87_600),
-            default: "168",
-            dev: None,
-            about: &[
+            ]),
+        Setting::number(BINLOG_RETENTION, 0, 87_600, "168").aliases(&[Alias::mysql("binlog_expire_logs_seconds").multiplied_by(3_600).zero_is_unlimited()]).about(&[
                 "How long the binlog keeps a transaction for replicas and change-capture tools.",
-            ],
-        },
-        Setting {
-            key: FENCE_COMMAND,
-            kind: SettingKind::List(|_| Ok(())),
-            default: "",
-            dev: None,
-            about: &[
+            ]),
+        Setting::list(FENCE_COMMAND, |_| Ok(()), "").scope(Scope::Node).secret().about(&[
                 "A program and its arguments, which fence the former source after a promotion of the SQL",
                 "replica. {host} and {port} stand for that server. Use the same list on every node.",
-            ],
-        },
-        Setting {
-            key: ACCOUNT_HOSTS,
-            kind: SettingKind::Choice(&["ignore", "enforce"]),
-            default: "enforce",
-            dev: Some("ignore"),
-            about: &[
+            ]),
+        Setting::choice(ACCOUNT_HOSTS, &["ignore", "enforce"], "enforce").dev("ignore").scope(Scope::Protective).about(&[
                 "With enforce, an account such as 'app'@'10.%' can use SQL only from its host. With ignore,",
                 "it can log in from anywhere, unless it was created under enforce.",
-            ],
-        },
+            ]),
     ],
     listeners: &[MYSQL],
     actions: access::ACTIONS,
@@ -108,7 +73,10 @@ pub const SERVICE: Service = Service {
 };
 
 fn start(context: &Context) -> Result<Started, String> {
-    let feed_retention = Duration::from_secs(3600 * context.settings().number(BINLOG_RETENTION));
+    let feed_retention = context.settings().live(|settings| match settings.are_read() {
+        true => Duration::from_secs(3600 * settings.number(BINLOG_RETENTION)),
+        false => Duration::MAX,
+    });
     let range_cache_bytes = context.settings().number("range_cache_bytes") as usize;
     let options = sql_store::Options {
         feed_retention,

@@ -7,7 +7,7 @@ use crate::settings::Options;
 use crate::stored::{self, KAFKA};
 use crate::transactions::Transactions;
 use handle::db::Database;
-use kit::Context;
+use kit::{Context, Live};
 use std::sync::Arc;
 use tokio::sync::{Notify, OnceCell};
 use topics::Topics;
@@ -18,7 +18,7 @@ pub struct Broker {
     /// Its permissions are those of the service `topics`.
     pub context: Context,
     pub db: Database,
-    pub options: Options,
+    pub options: Live<Options>,
     pub topics: Topics,
     pub queues: Queues,
     pub groups: Coordinator,
@@ -33,12 +33,13 @@ pub struct Broker {
 
 impl Broker {
     pub fn new(context: &Context) -> Broker {
-        let (db, options) = (context.database().clone(), Options::new(context.settings()));
+        let (db, options) = (context.database().clone(), context.settings().live(Options::new));
+        let session_timeout = context.settings().live(|it| Options::new(it).session_timeout);
         let (topics, metrics) = (Topics::new(&db), Metrics::new(context.metrics()));
         Broker {
             context: topics::permissions::context(context),
             queues: Queues::new(&topics),
-            groups: Coordinator::new(topics.clone(), context.peers(), options.session_timeout),
+            groups: Coordinator::new(topics.clone(), context.peers(), session_timeout),
             transactions: Transactions::new(topics.clone(), metrics.transactions.clone()),
             share_members: Arc::default(),
             outages: Outages::default(),

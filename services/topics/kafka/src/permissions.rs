@@ -151,17 +151,11 @@ pub fn operations(context: &Context, caller: &Caller, resource: Resource, name: 
     };
     let held = all.iter().filter(|it| may(context, caller, &Permission(resource, **it), name));
     let of_cluster = match resource {
-        Cluster if is_administrator(context, caller) => &[IdempotentWrite, Alter, AlterConfigs][..],
+        Cluster if context.is_administrator(caller) => &[IdempotentWrite, Alter, AlterConfigs][..],
         Cluster => &[IdempotentWrite],
         _ => &[],
     };
     held.chain(of_cluster).fold(0, |bits, operation| bits | 1 << *operation as i32)
-}
-
-/// Whether the caller has `+@all ~*`.
-pub fn is_administrator(context: &Context, caller: &Caller) -> bool {
-    let users = context.users().list();
-    users.iter().any(|user| user.incarnation == caller.incarnation && user.administrator)
 }
 
 impl Permission {

@@ -68,7 +68,7 @@ async fn sweep_groups(broker: &Broker) -> Result<(), Code> {
             continue;
         }
         let since_ms =
-            broker.topics.now_ms().await?.saturating_sub(broker.options.offsets_retention_ms);
+            broker.topics.now_ms().await?.saturating_sub(broker.options.get().offsets_retention_ms);
         if group.members > 0 {
             broker.groups.step(&name, |_| Ok(())).await?;
         } else if group.changed_ms < since_ms {

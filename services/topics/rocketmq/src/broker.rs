@@ -9,7 +9,7 @@ use crate::renewals::Renewals;
 use crate::settings::{HOUR_MS, Options};
 use handle::db::Database;
 use kit::metrics::Counter;
-use kit::{Action, Caller, Context};
+use kit::{Action, Caller, Context, Live};
 use std::sync::Arc;
 use std::time::Duration;
 use topics::held::{Decision, Held, Outcome};
@@ -26,7 +26,7 @@ pub struct Broker {
     pub context: Context,
     /// The context that checks the permissions of topics.
     pub rules: Context,
-    pub options: Options,
+    pub options: Live<Options>,
     pub topics: Topics,
     pub held: Held,
     pub queues: Queues,
@@ -63,7 +63,7 @@ impl Broker {
         Arc::new(Broker {
             context: context.clone(),
             rules: topics::permissions::context(context),
-            options: Options::of(context.settings()),
+            options: context.settings().live(Options::of),
             held: Held::new(&topics),
             queues: Queues::new(&topics),
             topics,
@@ -125,7 +125,8 @@ impl Broker {
         let (status, message_id) = (Status::ok(), system.message_id);
         let mut entry = SendResultEntry { status, message_id, ..SendResultEntry::default() };
         if let Some(due_ms) = system.delivery_timestamp.map(message::millis) {
-            let (delay_ms, limit) = (due_ms.saturating_sub(now_ms), self.options.delay_ms_max);
+            let (delay_ms, limit) =
+                (due_ms.saturating_sub(now_ms), self.options.get().delay_ms_max);
             if delay_ms > limit {
                 let why =
                     format!("the delay is {delay_ms} ms, and rocketmq.delay_max_ms is {limit}");
@@ -135,7 +136,7 @@ impl Broker {
             entry.recall_handle = format!("{id:032x}-{}", entry.message_id);
         } else if kind == MessageType::Transaction {
             let wait_ms = system.orphaned_transaction_recovery_duration.map(message::duration_ms);
-            let wait_ms = wait_ms.filter(|ms| *ms > 0).unwrap_or(self.options.check_after_ms);
+            let wait_ms = wait_ms.filter(|ms| *ms > 0).unwrap_or(self.options.get().check_after_ms);
             if wait_ms > HOUR_MS {
                 let why = format!("the first check is in {wait_ms} ms, and the limit is {HOUR_MS}");
                 return Err(Code::BadRequest.because(why));
@@ -161,7 +162,7 @@ impl Broker {
             count: demand.count.min(BATCH_MAX),
             invisible_ms: invisibility(demand.invisible_ms, 1)?,
             wait: Duration::from_millis(demand.wait_ms),
-            attempts_max: self.options.attempts,
+            attempts_max: self.options.get().attempts,
             filter: &|record| demand.subscription.filter.accepts(record),
         };
         queue.use_filter(&demand.subscription.canonical, demand.consumer.as_deref()).await?;

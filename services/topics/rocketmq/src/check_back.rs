@@ -81,7 +81,9 @@ pub fn start(broker: &Arc<Broker>) {
         }
     });
     let this = broker.clone();
-    let timers = move || this.held.clone().run(peers.clone(), this.clone(), this.options.checks);
+    let options = broker.options.clone();
+    let policy = kit::Live::new(move || options.get().checks);
+    let timers = move || this.held.clone().run(peers.clone(), this.clone(), policy.clone());
     broker.db().spawn(supervise("topics-timers", timers));
 }
 

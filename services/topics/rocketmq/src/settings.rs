@@ -1,6 +1,6 @@
 //! The `[rocketmq]` section of the configuration.
 
-use kit::{Setting, SettingKind, Settings};
+use kit::{Setting, Settings};
 use topics::held::{CheckPolicy, DELAY_MS_MAX};
 
 pub const HOUR_MS: u64 = 3_600_000;
@@ -56,5 +56,5 @@ const fn number(
     max: u64,
     about: &'static [&'static str],
 ) -> Setting {
-    Setting { key, kind: SettingKind::Number(1, max), default, dev: None, about }
+    Setting::number(key, 1, max, default).about(about)
 }

@@ -9,6 +9,7 @@
 //! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
 //! | `sent/ID…` | [messages of SQL](crate::commits::deleted) that a topic has had and deleted |
 //! | `restored` | when a restore last began, which stops [late] deletions |
+//! | `defaults` | the cluster's [defaults](crate::defaults) for topics |
 //! | `changed` | a random number that each change or deletion replaces, to empty the nodes' caches |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
@@ -19,6 +20,7 @@ pub(crate) mod late;
 mod staged;
 pub(crate) mod tombstone;
 
+use crate::inherited::{self, Inherited};
 use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
@@ -49,6 +51,8 @@ const AHEAD_KEY: &str = "underpin.ahead.ms";
 const RECREATED_KEY: &str = "underpin.recreated";
 const LIMITS_AHEAD_KEY: &str = "underpin.limits.ahead";
 const CONFIG_VERSION_KEY: &str = "underpin.config.version";
+/// What precedes the key of a default that the topic has from its cluster.
+const INHERITED_PREFIX: &str = "underpin.default.";
 /// How many logs of a topic are asked at once.
 pub(crate) const FAN_OUT: usize = 32;
 
@@ -172,6 +176,8 @@ impl Topic {
         let own = own.into_iter().filter(|(_, number)| *number > 0);
         let mut entries = self.config.entries().clone();
         entries.extend(own.map(|(key, number)| (key.to_owned(), number.to_string())));
+        let inherited = self.config.inherited.iter();
+        entries.extend(inherited.map(|(key, it)| (format!("{INHERITED_PREFIX}{key}"), it.clone())));
         encode_row(|row| {
             row.blob(self.name.as_bytes());
             row.u128(self.id);
@@ -190,14 +196,18 @@ impl Topic {
                 (text(row)?, row.u128()?, row.u32()?, row.bool()?);
             let mut config = Config::default();
             while row.left() > 0 {
-                config.0.insert(text(row)?, text(row)?);
+                let (key, value) = (text(row)?, text(row)?);
+                match key.strip_prefix(INHERITED_PREFIX) {
+                    Some(key) => config.inherited.insert(key.into(), value),
+                    None => config.own.insert(key, value),
+                };
             }
             config.cap();
             let [has_active_segment, is_recreated, limits_ahead] =
                 [ACTIVE_SEGMENT_KEY, RECREATED_KEY, LIMITS_AHEAD_KEY]
-                    .map(|key| config.0.remove(key).is_some());
+                    .map(|key| config.own.remove(key).is_some());
             let [ahead_ms, config_version] = [AHEAD_KEY, CONFIG_VERSION_KEY]
-                .map(|key| config.0.remove(key).and_then(|it| it.parse().ok()).unwrap_or(0));
+                .map(|key| config.own.remove(key).and_then(|it| it.parse().ok()).unwrap_or(0));
             Ok(Topic {
                 name,
                 id,
@@ -330,7 +340,9 @@ impl Catalog {
                     return Err(Error::TopicExists(name.into()));
                 }
                 let is_recreated = txn.get(&TOPICS, former_key(name)).await?.is_some();
-                txn.set(&TOPICS, name_key(name), Topic { is_recreated, ..topic.clone() }.encode());
+                let mut topic = Topic { is_recreated, ..topic.clone() };
+                topic.config.inherited = read_inherited(&txn).await?;
+                txn.set(&TOPICS, name_key(name), topic.encode());
                 txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
                 Ok(is_recreated)
             };
@@ -390,6 +402,20 @@ impl Catalog {
         };
         self.db.transact(update).await?;
         self.provision(name).await
+    }
+
+    /// Gives a topic the cluster's current defaults.
+    pub(crate) async fn inherit_defaults(&self, name: &str) -> Result<()> {
+        let inherit = |txn: db::Transaction| async move {
+            let mut topic = read(&txn, name).await?;
+            topic.config.inherited = read_inherited(&txn).await?;
+            let version = topic.config_version;
+            txn.set(&TOPICS, name_key(name), topic.following(version).encode());
+            txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
+            Ok::<_, Error>(())
+        };
+        self.db.transact(inherit).await?;
+        self.provision(name).await.map(drop)
     }
 
     /// Deletes a topic with its records, and returns when no node has it in its cache. With an `id`,
@@ -489,6 +515,15 @@ async fn read(txn: &db::Transaction, name: &str) -> Result<Topic> {
     let missing = || Error::NoSuchTopic(name.into());
     Topic::check_name(name).map_err(|_| missing())?;
     Topic::decode(txn.get(&TOPICS, name_key(name)).await?.ok_or_else(missing)?)
+}
+
+/// The defaults that a topic gets in this transaction.
+async fn read_inherited(txn: &db::Transaction) -> Result<inherited::Values> {
+    Ok(decode_inherited(txn.get(&TOPICS, inherited::KEY).await?)?.values)
+}
+
+pub(crate) fn decode_inherited(row: Option<Bytes>) -> Result<Inherited> {
+    Inherited::decode(row).ok_or_else(|| Error::Unreadable("the defaults of topics".into()))
 }
 
 fn name_key(name: &str) -> String {

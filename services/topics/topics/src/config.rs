@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 
 /// The keys that were set for a topic. All of them are known, and their values are valid.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Config(pub(crate) BTreeMap<String, String>);
+pub struct Config {
+    pub(crate) own: BTreeMap<String, String>,
+    /// The cluster's [defaults](crate::defaults) for the other keys.
+    pub(crate) inherited: BTreeMap<String, String>,
+}
 
 /// A key of the configuration.
 #[derive(Debug)]
@@ -189,31 +193,45 @@ const fn ignored(name: &'static str, kind: ConfigKind, default: &'static str) ->
     key(name, kind, default, "Accepted for Kafka's clients. It has no effect.")
 }
 
+/// The built-in default of a key.
+pub(crate) const fn default_of(name: &str) -> &'static str {
+    let mut at = 0;
+    while !CONFIG_KEYS[at].name.eq_ignore_ascii_case(name) {
+        at += 1;
+    }
+    CONFIG_KEYS[at].default
+}
+
 impl Config {
     /// Sets a key, or with `None` returns it to its default.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         let key = ConfigKey::named(name)?;
         match value {
-            Some(value) => self.0.insert(name.into(), key.normalize(value)?),
-            None => self.0.remove(name),
+            Some(value) => self.own.insert(name.into(), key.normalize(value)?),
+            None => self.own.remove(name),
         };
         Ok(())
     }
 
     /// The value of a key, if it was set.
     pub fn explicit(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+        self.own.get(name).map(String::as_str)
     }
 
     /// The value of a key or its default. It is empty for a key that does not exist.
     pub fn get(&self, name: &str) -> &str {
         let default = || ConfigKey::named(name).map_or("", |key| key.default);
-        self.explicit(name).unwrap_or_else(default)
+        self.explicit(name).or_else(|| self.inherited(name)).unwrap_or_else(default)
+    }
+
+    /// The cluster's default for a key, if one was set.
+    pub fn inherited(&self, name: &str) -> Option<&str> {
+        self.inherited.get(name).map(String::as_str)
     }
 
     /// The keys that were set, with their values.
     pub fn entries(&self) -> &BTreeMap<String, String> {
-        &self.0
+        &self.own
     }
 
     /// The value of a numeric key, unless it is negative.
@@ -268,10 +286,10 @@ impl Config {
     /// Lowers the values that an earlier version has accepted to what is guaranteed.
     pub(crate) fn cap(&mut self) {
         if self.replicas_min() > MAJORITY {
-            self.0.insert(MIN_INSYNC.into(), MAJORITY.to_string());
+            self.own.insert(MIN_INSYNC.into(), MAJORITY.to_string());
         }
         if self.explicit(REMOTE_STORAGE) == Some("true") {
-            self.0.remove(REMOTE_STORAGE);
+            self.own.remove(REMOTE_STORAGE);
         }
     }
 
@@ -292,7 +310,7 @@ impl Config {
 
     /// The codec of `compression.type`, unless batches keep that of their producer.
     pub fn compression(&self) -> Option<Compression> {
-        let name = self.explicit(CODEC)?;
+        let name = self.explicit(CODEC).or_else(|| self.inherited(CODEC))?;
         Some(Compression::ALL[CODECS[1..].iter().position(|codec| *codec == name)?])
     }
 
@@ -309,7 +327,7 @@ impl ConfigKey {
         CONFIG_KEYS.iter().find(|key| key.name == name).ok_or_else(unknown)
     }
 
-    fn normalize(&self, value: &str) -> Result<String> {
+    pub(crate) fn normalize(&self, value: &str) -> Result<String> {
         let word = |words: &[&'static str], text: &str| {
             words.iter().copied().find(|word| word.eq_ignore_ascii_case(text.trim()))
         };

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `catalog` | which topics exist; creating, changing and deleting them |
 //! | `config` | a topic's configuration |
+//! | [`defaults`], `inherited` | the cluster's defaults for that configuration |
 //! | [`records`] | records, batches and their compression |
 //! | `partition` | producing to a partition and reading it |
 //! | `sequences` | producers that outlive the deletion of their topic |
@@ -35,10 +36,12 @@ mod cli;
 pub mod commits;
 mod compaction;
 mod config;
+pub mod defaults;
 mod error;
 mod groups;
 pub mod held;
 mod http;
+mod inherited;
 mod janitor;
 mod lag;
 mod lag_history;
@@ -78,7 +81,8 @@ use rounds::Round;
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
-    name: "topics",
+    name: defaults::SECTION,
+    settings: defaults::SETTINGS,
     actions: permissions::ALL,
     tab: Some(Tab {
         id: "topics",
@@ -106,6 +110,9 @@ fn start(context: &Context) -> std::result::Result<Started, String> {
     topics.catalog().watch_outages();
     let history = lag_history::LagHistory::start(&context.peers());
     janitor::start(context, &topics, &history);
+    let (own, inheriting) = (context.clone(), topics.clone());
+    let follow = move || defaults::follow(own.clone(), inheriting.clone());
+    context.database().spawn(kit::resources::tasks::supervise("topics-defaults", follow));
     probe::register(context, &topics);
     usage::register(context, &topics);
     let http = http::routes(context, &topics).layer(axum::Extension(history));

@@ -80,7 +80,7 @@ fn request_purge(session: &dyn Session, ids: &[u128]) -> Result<(), Failed> {
 fn role_in_catalog(key: &[u8]) -> Role {
     match key {
         _ if key.starts_with(b"name/") => Role::Data,
-        _ if key == RESTORED.as_bytes() => Role::Local,
+        _ if key == RESTORED.as_bytes() || key == crate::inherited::KEY.as_bytes() => Role::Local,
         _ => Role::Auxiliary,
     }
 }

@@ -123,6 +123,7 @@ impl Gateway for Resp {
     }
 
     fn review_rights(&mut self, now: Time, out: &mut Vec<FromConn>) {
+        self.server.take_settings();
         request::review(&mut self.server, now, None, out);
     }
 
@@ -220,6 +221,7 @@ impl Gateway for Resp {
                 book.forget(conn);
             }
             self.server.options.policy.throttle.iter().for_each(|it| it.forget(conn));
+            self.server.options.settings.iter().for_each(|it| it.forget(conn));
             out.push(FromConn::Close(conn));
         }
     }

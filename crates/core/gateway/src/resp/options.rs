@@ -2,6 +2,7 @@
 
 use super::surroundings::Surroundings;
 use crate::guard::Policy;
+use crate::settings::ClusterSettings;
 use base::{Bytes, NodeId};
 use state::keyspace::spec::Group;
 use std::net::SocketAddr;
@@ -60,6 +61,8 @@ pub struct Options {
     pub discovery: Discovery,
     /// The host of the gateway. Default: none, so no node is discovered and no key is counted.
     pub surroundings: Option<Arc<dyn Surroundings>>,
+    /// The cluster's settings, which replace some of these options. Default: none.
+    pub settings: Option<Arc<dyn ClusterSettings>>,
     /// The node's other listeners and their ports, for INFO. Default: none.
     pub other_ports: Vec<(&'static str, u16)>,
     /// How many connections the node takes, for INFO and CONFIG GET. Default: 10,000.
@@ -102,6 +105,7 @@ impl Default for Options {
             tls_sentinel_address: None,
             discovery: Discovery::default(),
             surroundings: None,
+            settings: None,
             other_ports: Vec::new(),
             connections_max: 10_000,
             has_io_threads: false,

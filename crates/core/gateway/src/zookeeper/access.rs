@@ -70,7 +70,7 @@ impl Identity {
         asked: &Request,
         nonce: Option<&str>,
     ) -> bool {
-        if !shared.guard.knows() {
+        if !shared.guard.knows() || shared.settings.holds_requests() {
             return matches!(asked, Request::Ping | Request::Close);
         }
         self.take_certificate(shared);

@@ -24,6 +24,7 @@ mod words;
 
 use crate::guard::{Guard, Policy};
 use crate::sampler::Sampler;
+use crate::settings::{ClusterSettings, Follower};
 use access::Identity;
 use api::tree::{self, Clients, Told, Traffic};
 use api::{Answer, FromConn, Gateway, Push, Reply, Told as Pushed};
@@ -31,6 +32,7 @@ use base::{Bytes, ConnId, Failure, Random, Time, Wall};
 use bytes::BytesMut;
 use conn::Conn;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use wire::visitor::{Introduce, Visitor};
 pub use words::WORDS;
 
@@ -71,6 +73,8 @@ pub struct Options {
     pub frame_bytes_max: usize,
     /// Whether hard quotas are enforced (`enforceQuota`). Default: no, they are counted only.
     pub quotas_bind: bool,
+    /// The cluster's settings, which replace some of these options. Default: none.
+    pub settings: Option<Arc<dyn ClusterSettings>>,
     /// What is said of the version.
     pub version: String,
     /// Where clients connect.
@@ -97,6 +101,7 @@ impl Default for Options {
             names: false,
             frame_bytes_max: 1 << 20,
             quotas_bind: false,
+            settings: None,
             // Clients compare the beginning with what they can do.
             version: "3.8.0-underpin, built on 2026-12-17 00:00 UTC".into(),
             port: 2181,
@@ -118,6 +123,7 @@ pub struct ZooKeeper {
 struct Shared {
     options: Options,
     guard: Guard,
+    settings: Follower,
     /// When the bytes at hand came.
     wall: Wall,
     random: Random,
@@ -132,8 +138,8 @@ impl ZooKeeper {
         let sampler = Sampler::new(options.traced_one_in, !options.seed);
         let guard = Guard::new(options.policy.clone(), options.password.clone())
             .waiving_password(options.is_open_to_anyone);
-        let shared =
-            Shared { guard, wall: Wall(0), random, sampler, options, traffic: Traffic::default() };
+        let (settings, traffic) = (Follower::new(options.settings.clone()), Traffic::default());
+        let shared = Shared { guard, settings, wall: Wall(0), random, sampler, options, traffic };
         ZooKeeper { conns: BTreeMap::new(), touched: Vec::new(), shared }
     }
 
@@ -176,8 +182,23 @@ impl ZooKeeper {
         words::answer(word, &facts)
     }
 
+    /// Takes over what has changed about the cluster's settings.
+    fn take_settings(&mut self) {
+        let Shared { settings, options, sampler, .. } = &mut self.shared;
+        let Some(values) = settings.news() else { return };
+        options.tick_ms = values.tick_ms;
+        options.linearizable = values.linearizable;
+        options.quotas_bind = values.quotas_bind;
+        options.frame_bytes_max = values.frame_bytes_max;
+        options.policy.audit_skips_key_writes = values.audit_skips_key_writes;
+        sampler.set_rate(values.traced_one_in);
+    }
+
     /// Takes over what has changed about the users: connections of deleted and locked ones end.
     fn look_up(&mut self) {
+        if self.shared.settings.is_starting() {
+            self.take_settings();
+        }
         if !self.shared.guard.look_up() {
             return;
         }
@@ -223,6 +244,7 @@ impl Gateway for ZooKeeper {
     }
 
     fn review_rights(&mut self, _now: Time, _out: &mut Vec<FromConn>) {
+        self.take_settings();
         self.look_up();
     }
 

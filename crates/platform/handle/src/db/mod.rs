@@ -510,6 +510,15 @@ impl Database {
         self.world.sleep(time).await;
     }
 
+    /// Waits for a time that may change meanwhile. It notices that within a second.
+    pub async fn sleep_live(&self, time: &crate::Live<Duration>) {
+        let began = self.now();
+        while let Some(left) = time.get().checked_sub(self.now() - began).filter(|it| !it.is_zero())
+        {
+            self.sleep(left.min(Duration::from_secs(1))).await;
+        }
+    }
+
     /// The result of `work` if it ends within `time`. Otherwise `work` is dropped.
     pub async fn within<T>(&self, time: Duration, work: impl Future<Output = T>) -> Option<T> {
         until(&*self.world, self.now().saturating_add(time), work).await

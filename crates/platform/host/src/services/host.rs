@@ -45,6 +45,8 @@ pub struct Access {
     pub salt_key: ring::hmac::Key,
     /// What seals the secrets that are stored.
     pub secrets: Secrets,
+    /// Whether the audit log records the services' writes of data.
+    pub audits_service_writes: handle::Live<bool>,
 }
 
 /// One node's side of the kit.
@@ -314,7 +316,7 @@ impl kit::Host for NodeHost {
     }
 
     fn audits_writes(&self) -> bool {
-        self.access.policy.audit_service_writes
+        self.access.audits_service_writes.get()
     }
 
     fn redis(&self, caller: &Caller) -> Arc<dyn World> {

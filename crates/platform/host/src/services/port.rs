@@ -29,6 +29,8 @@ pub struct Port {
     pub resources: Resources,
     /// It has no clients while this is closed.
     pub gate: Gate,
+    /// What its clients wait for, if anything.
+    pub first_reading: Option<crate::settings::FirstReading>,
 }
 
 /// What is known of a client when its connection is ready.
@@ -110,6 +112,9 @@ impl Port {
         handler: StreamHandler,
     ) {
         let Arrival { address, is_address_known, certified_user, exposed, tls, proxies } = arrival;
+        if let Some(reading) = self.first_reading.as_ref().filter(|_| slot.is_some()) {
+            reading.wait().await;
+        }
         let is_closed = self.gate.is_closed();
         let Some(slot) = slot.filter(|_| !is_closed) else {
             let Listener { refusal, when_closed, .. } = self.listener;

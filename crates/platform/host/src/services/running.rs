@@ -5,6 +5,7 @@ use super::nodes::{Advertised, Listeners};
 use super::{Port, RedisSurroundings, SENTINEL, Threads, sentinel, standby, usage};
 use crate::differences::Differences;
 use crate::proxies::ByListener;
+use crate::settings::{ForGateways, Keeper, after_first_reading};
 use crate::tls::{self, Handler, ListenerConfig, Protocol};
 use crate::users::logouts::Logouts;
 use crate::users::sessions::{Sessions, Signer};
@@ -58,14 +59,16 @@ pub struct Start<'a> {
     pub directory: PathBuf,
     /// Whether this is `underpin dev`.
     pub dev: bool,
-    /// The values of the services' settings, by service.
-    pub settings: BTreeMap<&'static str, Settings>,
+    /// The node's settings.
+    pub settings: Settings,
+    /// What the gateways ask about those.
+    pub for_gateways: Arc<ForGateways>,
     /// How HTTP is served.
     pub web: web::Options,
     /// What signs the sessions of the web page.
     pub signer: Signer,
-    /// The node's security settings, as the others are told.
-    pub compared: base::Bytes,
+    /// The settings that must not differ, as the other nodes are told.
+    pub compared: kit::Live<base::Bytes>,
     /// The connections of the process.
     pub connections: Pool,
     /// How many of them one listener may have.
@@ -74,8 +77,6 @@ pub struct Start<'a> {
     pub request_memory_bytes: usize,
     /// Seconds of silence after which TCP asks whether a client is still there; 0 means never.
     pub keepalive_s: u64,
-    /// How long a planned stop waits for the clients' requests and transactions.
-    pub drain: Duration,
 }
 
 /// The running services of a node. Dropping it closes their ports. Their other tasks end with the
@@ -84,17 +85,18 @@ pub struct Running {
     host: Arc<NodeHost>,
     listeners: Mutex<JoinSet<()>>,
     threads: Threads,
-    drain: Duration,
+    limits: Settings,
 }
 
 impl Running {
     /// Starts every service, and serves the ports.
     pub fn start(start: Start) -> Result<Running, Failed> {
-        let (threads, drain, mut listeners) = (start.threads.clone(), start.drain, JoinSet::new());
+        let (threads, limits, mut listeners) =
+            (start.threads.clone(), start.settings.section("limits"), JoinSet::new());
         let entered = threads.handle().enter();
         let host = serve(start, &mut listeners)?;
         drop(entered);
-        Ok(Running { host, listeners: Mutex::new(listeners), threads, drain })
+        Ok(Running { host, listeners: Mutex::new(listeners), threads, limits })
     }
 
     /// Lets the services release what they hold and hand their roles over, while the node still
@@ -102,7 +104,8 @@ impl Running {
     pub fn prepare_stop(&self) {
         let listeners =
             std::mem::take(&mut *self.listeners.lock().unwrap_or_else(PoisonError::into_inner));
-        self.threads.handle().block_on(self.host.prepare_stop(listeners, self.drain));
+        let drain = Duration::from_secs(self.limits.number("drain_s"));
+        self.threads.handle().block_on(self.host.prepare_stop(listeners, drain));
     }
 }
 
@@ -121,7 +124,7 @@ impl std::fmt::Debug for Running {
 
 fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed> {
     let Start { server, all, access, sockets, tls, advertised, directory, dev, .. } = start;
-    let Start { mut settings, web, connections, connections_max, keepalive_s, proxies, .. } = start;
+    let Start { settings, web, connections, connections_max, keepalive_s, proxies, .. } = start;
     let gateways = ["resp", "zookeeper"].into_iter().zip(server.client_addresses().iter().copied());
     let bound = sockets.iter().filter_map(|(name, it)| Some((*name, it.local_addr().ok()?)));
     let listeners = Listeners {
@@ -136,18 +139,28 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let resources = Resources::new(start.request_memory_bytes, declared.len());
     let host = NodeHost::new(server, all, access, &listeners, directory, dev, resources.clone());
     let host = Arc::new(host);
+    let keeper = Keeper::start(host.clone(), server.cluster(), settings.clone(), tasks);
+    start.for_gateways.connect(&keeper);
     let port = |listener: Listener| {
         let (share, resources) = (connections.share(connections_max), resources.clone());
         // These refuse single requests.
         let stays_open = [HTTP.name, GRPC.name, SENTINEL.name].contains(&listener.name);
         let gate = if stays_open { Gate::default() } else { host.hooks().gate().clone() };
-        (listener.name, Port { listener, share, resources, gate })
+        // Health checks over HTTP do not wait.
+        let first_reading = (listener != HTTP).then(|| keeper.first_reading.clone());
+        (listener.name, Port { listener, share, resources, gate, first_reading })
     };
     let ports: BTreeMap<_, _> = declared.into_iter().map(port).collect();
     start.surroundings.connect(&host);
     tasks.spawn(usage::watch(host.metrics(), resources, ports.values()));
-    let differences = Differences::start(Peers::new(host.transport(), "settings"), start.compared);
-    let (mut maintenance, closed) = standby::start(host.clone(), host.switches.clone(), tasks);
+    let differences = Differences::start(
+        Peers::new(host.transport(), "settings"),
+        start.compared,
+        settings.clone(),
+    );
+    let (mut maintenance, closed) =
+        standby::start(host.clone(), host.switches.clone(), keeper.first_reading.clone(), tasks);
+    maintenance = maintenance.merge(crate::settings::routes(&keeper));
     let (mut http, mut checks) = (Router::new(), vec![Arc::new(differences) as _, closed]);
     if let Some(book) = book {
         crate::users::usage::report(Arc::clone(&book), host.metrics());
@@ -160,8 +173,7 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let (mut grpc, mut handlers) = (Router::new(), BTreeMap::new());
     let mut preambles = BTreeMap::new();
     for service in all {
-        let settings = settings.remove(service.name).unwrap_or_default();
-        let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings);
+        let context = Context::new(Arc::clone(&host) as Arc<dyn Host>, service, settings.clone());
         let started = (service.start)(&context)
             .map_err(|why| failed(&format!("the service {} cannot start", service.name), why))?;
         http = http.merge(started.http);
@@ -177,7 +189,9 @@ fn serve(start: Start, tasks: &mut JoinSet<()>) -> Result<Arc<NodeHost>, Failed>
     let sessions = Some(Arc::new(Sessions::new(start.signer, logouts)) as Arc<dyn web::Sessions>);
     let services =
         web::Services { all, routes: http, maintenance, metrics, peers, context, sessions, checks };
-    handlers.insert(HTTP.name, web::serve::handler(web::site(server.cluster(), web, services)));
+    let site = web::site(server.cluster(), web, services);
+    let site = after_first_reading(site, keeper.first_reading.clone());
+    handlers.insert(HTTP.name, web::serve::handler(site));
     let grpc = web::unless_closed(grpc, host.hooks().gate().clone());
     handlers.insert(GRPC.name, super::cut_off::grpc_handler(host.maintenance_database(), grpc));
     handlers.extend(

@@ -7,6 +7,7 @@
 //! confirmed. With a `margin`, the services then raise their counters: all of them, or those that
 //! `services` names. A restore asks for that from `open` to `open`.
 
+use crate::settings::FirstReading;
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
@@ -20,7 +21,7 @@ use kit::handle::db::{Error, Transaction};
 use kit::handle::{Later, locked};
 use kit::metrics::GaugeSet;
 use kit::standby::{BUCKET, Gate, PATH, PROGRESS, State};
-use kit::{AuditEntry, Caller, Context, Denied, Host};
+use kit::{AuditEntry, Caller, Context, Host};
 use resources::tasks::supervise;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -48,7 +49,7 @@ pub struct Switches {
     pub gate: Gate,
     /// The gateways' copy of whether the gate is closed.
     pub gateways: Arc<AtomicBool>,
-    /// Set once the state has been read, or has proved unreadable.
+    /// Set once the state and the settings have been read, or have proved unreadable.
     pub is_known: Arc<watch::Sender<bool>>,
 }
 
@@ -79,6 +80,7 @@ pub fn last_state(directory: &Path) -> State {
 pub fn start(
     host: Arc<dyn Host>,
     switches: Switches,
+    settings: FirstReading,
     tasks: &mut JoinSet<()>,
 ) -> (Router, Arc<dyn web::Check>) {
     let (context, metrics) = (Context::of_node(Arc::clone(&host), "standby"), host.metrics());
@@ -107,17 +109,18 @@ pub fn start(
         }
     });
     let own = Arc::clone(&keeper);
-    tasks.spawn(supervise("standby", move || Arc::clone(&own).watch()));
+    tasks.spawn(supervise("standby", move || Arc::clone(&own).watch(settings.clone())));
     let problems = Arc::clone(&keeper.problems);
     (Router::new().route(PATH, get(show).put(change)).with_state(keeper), problems)
 }
 
 impl Keeper {
-    async fn watch(self: Arc<Self>) {
+    async fn watch(self: Arc<Self>, settings: FirstReading) {
         let (started, is_known) = (Instant::now(), &self.switches.is_known);
         loop {
             let is_read = matches!(timeout(READ_MAX, self.read()).await, Ok(Ok(_)));
             if is_read || started.elapsed() >= READ_MAX {
+                settings.until_done().await;
                 is_known.send_replace(true);
             }
             sleep(if *is_known.borrow() { PERIOD } else { RETRY_AFTER }).await;
@@ -200,14 +203,9 @@ impl Keeper {
 
     async fn administrator(&self, head: &Parts) -> Result<Caller, Response> {
         let caller = self.context.login_request(&head.headers, &head.extensions).await;
-        let (caller, users) = (caller.map_err(IntoResponse::into_response)?, self.context.users());
-        users.catch_up().await;
-        if users.list().iter().any(|it| it.incarnation == caller.incarnation && it.administrator) {
-            return Ok(caller);
-        }
-        self.context.audit(AuditEntry { allowed: false, ..AuditEntry::of(&caller, "change", &[]) });
-        let user = String::from_utf8_lossy(&caller.user).into_owned();
-        Err(Denied::Permission { user, permission: "+@all ~*".into() }.into_response())
+        let caller = caller.map_err(IntoResponse::into_response)?;
+        let allowed = self.context.authorize_administrator(&caller, "change").await;
+        allowed.map(|()| caller).map_err(IntoResponse::into_response)
     }
 
     /// Returns the state that the cluster has afterwards.

@@ -18,10 +18,6 @@ pub struct Audit {
     pub path: PathBuf,
     /// At this size a file is renamed to `NAME.1`, in place of the one before.
     pub bytes_max: Option<u64>,
-    /// Whether it records writes of keys and of the tree.
-    pub key_writes: bool,
-    /// Whether it records the services' writes of data.
-    pub service_writes: bool,
 }
 
 /// The open files.

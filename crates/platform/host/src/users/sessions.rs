@@ -15,7 +15,7 @@ use base::codec::Writer;
 use base::{Bytes, base64};
 use gateway::book::Book;
 use gateway::guard::may_log_in;
-use handle::{Later, locked};
+use handle::{Later, Live, locked};
 use kit::{Caller, Denied};
 use ring::hmac;
 use state::users::DEFAULT;
@@ -37,7 +37,7 @@ pub struct Signer {
     book: Arc<Book>,
     /// The one that the configuration gives the user `default`.
     password: Option<Bytes>,
-    lifetime: Duration,
+    lifetime: Live<Duration>,
 }
 
 /// The sessions as one node knows them.
@@ -54,7 +54,7 @@ impl Signer {
         cluster_secret: &str,
         book: Arc<Book>,
         password: Option<Bytes>,
-        lifetime: Duration,
+        lifetime: Live<Duration>,
     ) -> Signer {
         let key = super::derive_key(cluster_secret, b"underpin sessions 1");
         Signer { key, book, password, lifetime }
@@ -75,7 +75,7 @@ impl Signer {
     }
 
     fn sign(&self, caller: &Caller) -> Option<(String, u64)> {
-        let expires_ms = (wall_clock() + self.lifetime).as_millis() as u64;
+        let expires_ms = (wall_clock() + self.lifetime.get()).as_millis() as u64;
         let (claims, incarnation) = self.claims(&caller.user, expires_ms)?;
         let signature = base64::encode(hmac::sign(&self.key, &claims).as_ref());
         let token = format!("{}.{expires_ms}.{signature}", base64::encode(&caller.user));

@@ -8,7 +8,8 @@ mod world;
 pub use cluster::Cluster;
 pub use users::TestUsers;
 
-use crate::{Connection, Context, Service, SettingKind, Settings};
+use crate::settings::{Given, Origin};
+use crate::{Connection, Context, Service, Settings};
 use handle::db::{Database, Memory};
 use handle::locked;
 use handle::peers::{Network, Node};
@@ -35,21 +36,18 @@ pub fn context(service: &Service, database: Database) -> Context {
 
 /// A service's settings as they are in `underpin dev`.
 pub fn settings(service: &Service) -> Settings {
-    let mut settings = Settings::default();
-    for setting in service.settings {
-        let (key, text) = (setting.key, setting.dev.unwrap_or(setting.default));
-        match setting.kind {
-            SettingKind::Number(..) | SettingKind::Bytes(..) => {
-                settings.numbers.insert(key, text.parse().expect("a default is a plain number"));
-            }
-            SettingKind::Choice(_) => drop(settings.choices.insert(key, text.to_owned())),
-            SettingKind::List(_) => {
-                let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
-                settings.lists.insert(key, items.map(str::to_owned).collect());
-            }
-        }
-    }
-    settings
+    settings_with(service, &[])
+}
+
+/// The same, but with these values for some keys, as if a file gave them.
+pub fn settings_with(service: &Service, values: &[(&str, &str)]) -> Settings {
+    let given = |(key, text): &(&str, &str)| {
+        let setting = service.settings.iter().find(|it| it.key == *key).expect("a declared key");
+        let value = Some(setting.kind.parse(text).expect("a valid value"));
+        (format!("{}.{key}", service.name), Given { value, origin: Origin::File })
+    };
+    let configured = values.iter().map(given).collect();
+    Settings::new([(service.name, service.settings)], configured, true).section(service.name)
 }
 
 /// A connection from this machine. Add it to a test's requests as an extension.

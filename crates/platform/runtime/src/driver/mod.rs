@@ -561,6 +561,10 @@ impl Shared {
                 self.wake.notify_one();
             }
             Command::ReviewRights => self.review_rights(self.now()),
+            Command::WithNode(work) => {
+                work(&mut self.core.borrow().node.lock());
+                self.wake.notify_one();
+            }
             Command::Status(reply) => {
                 // Nobody waiting any more is fine.
                 let _ = reply.send(self.core.borrow().node.lock().status(self.now()));

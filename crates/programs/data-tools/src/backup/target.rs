@@ -408,6 +408,13 @@ impl<'a> Target<'a> {
             rows.retain(|_| !is_repeated);
             return self.write_data(database, &format!("database {database}"), rows);
         };
+        // A shorter retention among them would delete data that the cluster has of its own.
+        if self.mode == Mode::Merge && name == kit::cluster_settings::BUCKET.name() {
+            if !is_repeated {
+                say("note: a merge leaves the backup's settings out; `underpin config set` stores them");
+            }
+            return Ok(());
+        }
         refused.defer(Exit::Conflict, self.paused.note(self.hooks, (database, &name), &rows))?;
         rows.retain(|row| !self.missing.iter().any(|missing| missing.is_stale(&name, &row.key)));
         kept.remove_from(&name, &mut rows)?;

@@ -49,7 +49,7 @@ impl AllowedHosts {
                 Host::Network(_) => false,
             }),
         };
-        let advice = "add it to allowed_hosts in the [coordinator] section of every node";
+        let advice = "add it to the setting coordinator.allowed_hosts";
         if allowed { Ok(()) } else { Err(format!("{host} port {port} is not allowed; {advice}")) }
     }
 

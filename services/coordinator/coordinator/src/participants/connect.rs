@@ -8,7 +8,7 @@ use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -27,7 +27,7 @@ const NODES_LAST: Duration = Duration::from_secs(10);
 /// A node knows all its own listeners, and the addresses that the others advertise. Reached under
 /// another address, HTTP and gRPC listeners refuse the calls by [`kit::OUTBOUND_HEADER`].
 pub struct Guard {
-    allowed: AllowedHosts,
+    allowed: kit::Live<AllowedHosts>,
     context: kit::Context,
     /// The addresses of the nodes, and when they were resolved.
     nodes: Mutex<Option<(Duration, Vec<SocketAddr>)>>,
@@ -37,7 +37,8 @@ pub struct Guard {
 #[derive(Clone)]
 pub struct Connector {
     guard: Arc<Guard>,
-    tls: TlsConnector,
+    /// The version's name for ALPN.
+    protocol: &'static [u8],
 }
 
 /// A connection, with or without TLS.
@@ -46,13 +47,13 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Guard {
-    pub fn new(allowed: AllowedHosts, context: kit::Context) -> Guard {
+    pub fn new(allowed: kit::Live<AllowedHosts>, context: kit::Context) -> Guard {
         Guard { allowed, context, nodes: Mutex::default() }
     }
 
     /// Checks a host as it is written, without resolving it.
     pub fn check_named(&self, host: &str, port: u16) -> Result<(), String> {
-        self.allowed.check_host(host, port)?;
+        self.allowed.get().check_host(host, port)?;
         let localhost =
             host.eq_ignore_ascii_case("localhost").then_some(Ipv4Addr::LOCALHOST.into());
         match host.parse().ok().or(localhost) {
@@ -78,7 +79,7 @@ impl Guard {
         to: SocketAddr,
         nodes: &[SocketAddr],
     ) -> Result<(), String> {
-        self.allowed.check_resolved(host, to)?;
+        self.allowed.get().check_resolved(host, to)?;
         // Only an address of this machine can be bound.
         let is_local = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();
         let mut listeners = self.context.listeners().iter().chain(nodes);
@@ -107,35 +108,33 @@ impl Guard {
     }
 }
 
-impl Connector {
-    /// The connectors for HTTP/1.1 and for HTTP/2. They trust the authorities in the file that
-    /// `SSL_CERT_FILE` names, or else the system's.
-    pub fn pair(guard: &Arc<Guard>) -> Result<(Connector, Connector), String> {
-        let mut roots = RootCertStore::empty();
-        let named = std::env::var_os("SSL_CERT_FILE").map(Into::into);
-        let file = named.or_else(|| openssl_probe::probe().cert_file);
-        if let Some(file) = file.filter(|_| !guard.allowed.is_empty()) {
-            match CertificateDer::pem_file_iter(&file) {
-                Ok(authorities) => drop(roots.add_parsable_certificates(authorities.flatten())),
-                Err(error) => tracing::warn!(?file, %error, "cannot read the trusted authorities"),
-            }
+/// It trusts the authorities in the file that `SSL_CERT_FILE` names, or else the system's.
+static TLS: LazyLock<Result<ClientConfig, String>> = LazyLock::new(|| {
+    let mut roots = RootCertStore::empty();
+    let named = std::env::var_os("SSL_CERT_FILE").map(Into::into);
+    if let Some(file) = named.or_else(|| openssl_probe::probe().cert_file) {
+        match CertificateDer::pem_file_iter(&file) {
+            Ok(authorities) => drop(roots.add_parsable_certificates(authorities.flatten())),
+            Err(error) => tracing::warn!(?file, %error, "cannot read the trusted authorities"),
         }
-        #[expect(
-            deprecated,
-            reason = "ring has no post-quantum key exchange, which rustls warns of"
-        )]
-        let config =
-            ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
-                .map_err(|error| error.to_string())?
-                .with_root_certificates(roots)
-                .with_no_client_auth();
-        let connector = |protocol: &[u8]| {
-            let mut config = config.clone();
-            config.alpn_protocols = vec![protocol.to_vec()];
-            Connector { guard: Arc::clone(guard), tls: Arc::new(config).into() }
-        };
-        Ok((connector(b"http/1.1"), connector(b"h2")))
+    }
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, which rustls warns of")]
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+});
+
+impl Connector {
+    /// The connector for the version of HTTP with this name in ALPN.
+    pub fn new(guard: &Arc<Guard>, protocol: &'static [u8]) -> Connector {
+        Connector { guard: Arc::clone(guard), protocol }
+    }
+
+    fn tls(&self) -> io::Result<TlsConnector> {
+        let mut config = TLS.clone().map_err(io::Error::other)?;
+        config.alpn_protocols = vec![self.protocol.to_vec()];
+        Ok(Arc::new(config).into())
     }
 
     async fn connect(self, uri: Uri) -> io::Result<TokioIo<Box<dyn Stream>>> {
@@ -146,7 +145,7 @@ impl Connector {
             return Ok(TokioIo::new(Box::new(stream)));
         }
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(TokioIo::new(Box::new(self.tls.connect(name, stream).await?)))
+        Ok(TokioIo::new(Box::new(self.tls()?.connect(name, stream).await?)))
     }
 }
 

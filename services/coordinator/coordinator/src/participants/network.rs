@@ -31,15 +31,15 @@ pub struct Network {
     guard: Arc<Guard>,
     http1: Client<Connector, Full<Bytes>>,
     http2: Client<Connector, Full<Bytes>>,
-    calls_per_destination: usize,
+    calls_per_destination: kit::Live<usize>,
     /// The permits of the destinations that are being called.
     destinations: Mutex<BTreeMap<String, Weak<Semaphore>>>,
 }
 
 impl Network {
-    pub fn new(guard: Guard, calls_per_destination: usize) -> std::result::Result<Network, String> {
+    pub fn new(guard: Guard, calls_per_destination: kit::Live<usize>) -> Network {
         let guard = Arc::new(guard);
-        let (http1, http2) = Connector::pair(&guard)?;
+        let (http1, http2) = (Connector::new(&guard, b"http/1.1"), Connector::new(&guard, b"h2"));
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
         let http1 = builder.build(http1);
@@ -47,7 +47,7 @@ impl Network {
         // of an hour. gRPC servers close connections that ping more often than this.
         builder.timer(TokioTimer::new()).http2_keep_alive_interval(Duration::from_secs(300));
         let http2 = builder.http2_only(true).build(http2);
-        Ok(Network { guard, http1, http2, calls_per_destination, destinations: Mutex::default() })
+        Network { guard, http1, http2, calls_per_destination, destinations: Mutex::default() }
     }
 
     async fn send(&self, txn: &Transaction, call: &Call) -> std::result::Result<Outcome, Failure> {
@@ -55,6 +55,8 @@ impl Network {
         let protocol = if call.url.contains("://") { txn.options.protocol } else { Protocol::Grpc };
         let address = Address::parse(&call.url, protocol)?;
         let (host, port) = host_and_port(&address.uri);
+        // An open connection must not outlast its host's entry in the allowed hosts.
+        self.guard.check_named(host, port)?;
         let permits = self.permits(format!("{host}:{port}"));
         let _permit = permits.acquire().await?;
 
@@ -100,7 +102,7 @@ impl Network {
             if destinations.len().is_multiple_of(1024) {
                 destinations.retain(|_, permits| permits.strong_count() > 0);
             }
-            let permits = Arc::new(Semaphore::new(self.calls_per_destination));
+            let permits = Arc::new(Semaphore::new(self.calls_per_destination.get()));
             destinations.insert(destination, Arc::downgrade(&permits));
             permits
         })

@@ -48,7 +48,7 @@ fn assert_even(disks: &[MemoryDisk], live_bytes: u64) {
 #[test]
 fn files_move_to_a_new_node_at_the_given_rate() {
     world::run(1, async |db| {
-        let options = Options { rebalance_bytes_per_second: 5_000, ..options() };
+        let options = Options { rebalance_bytes_per_second: 5_000.into(), ..options() };
         let cluster = MemoryCluster::new(&db, 3, options);
         let (store, new) = (&cluster.store(1), MemoryDisk::default());
         let stored = fill(store, "3", 60).await;
@@ -80,7 +80,7 @@ fn deep_single_copies_survive_power_failures_while_they_move() {
 fn move_single_copies(seeds: u64) {
     for seed in 0..seeds {
         world::run(seed, async |db| {
-            let options = Options { rebalance_bytes_per_second: 300_000, ..options() };
+            let options = Options { rebalance_bytes_per_second: 300_000.into(), ..options() };
             let cluster = MemoryCluster::new(&db, 1, options);
             let stored = fill(&cluster.store(1), "1", 60).await;
             restart(&db, &cluster, 1, 1);

@@ -21,8 +21,8 @@ fn options() -> Options {
     Options {
         volume_bytes: 200_000,
         reserve_bytes: 0,
-        rebuild_after: Duration::from_secs(30),
-        scrub_interval: Duration::from_secs(5),
+        rebuild_after: Duration::from_secs(30).into(),
+        scrub_interval: Duration::from_secs(5).into(),
         ..Options::default()
     }
 }
@@ -72,7 +72,7 @@ async fn health(store: &Store) -> Health {
 #[test]
 fn volumes_that_vanish_under_running_nodes_are_rebuilt_without_a_scrub() {
     world::run(1, async |db| {
-        let options = Options { scrub_interval: Duration::from_secs(86_400), ..options() };
+        let options = Options { scrub_interval: Duration::from_secs(86_400).into(), ..options() };
         let (cluster, content) = (MemoryCluster::new(&db, 3, options), bytes(1, 50_000));
         let extent = put(&cluster.store(1), "3", &content).await.unwrap();
         for node in 1..=3 {

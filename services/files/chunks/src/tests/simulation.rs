@@ -101,7 +101,8 @@ async fn until(db: &Database, what: &str, holds: impl Fn() -> Later<bool>) -> Re
 
 async fn world(dbs: Vec<Database>) -> Result<(), String> {
     let (db, tick) = (dbs[0].clone(), Duration::from_millis(200));
-    let options = Options { volume_bytes: 8_000, tick, scrub_interval: tick, ..Options::default() };
+    let options =
+        Options { volume_bytes: 8_000, tick, scrub_interval: tick.into(), ..Options::default() };
     let (cluster, random) = (MemoryCluster::new(&db, 3, options), &mut Random::new(db.random()));
     let db_of = |node: u64| &dbs[node as usize % dbs.len()];
     let workers = [1, 2, 3].map(|node| db.spawn(work(cluster.clone(), db_of(node).clone(), node)));

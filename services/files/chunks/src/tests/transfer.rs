@@ -23,7 +23,7 @@ struct Stored {
 
 fn with_blob(size: usize, test: impl AsyncFnOnce(Stored)) {
     world::run(1, async |db| {
-        let options = Options { scrub_interval: Duration::from_secs(86_400), ..options() };
+        let options = Options { scrub_interval: Duration::from_secs(86_400).into(), ..options() };
         let (cluster, content) = (MemoryCluster::new(&db, 3, options), bytes(1, size));
         let extent = put(&cluster.store(1), "2+1", &content).await.unwrap();
         settle(&db).await;

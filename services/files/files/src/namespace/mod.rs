@@ -46,7 +46,7 @@ pub struct Namespace {
     pub db: Database,
     pub chunks: Store,
     /// For buckets that name none.
-    pub redundancy: Redundancy,
+    pub redundancy: kit::Live<Redundancy>,
     pub events: events::Events,
 }
 
@@ -63,7 +63,7 @@ impl Namespace {
 
     /// How new objects of a bucket are stored.
     pub fn redundancy_of(&self, bucket: &Bucket) -> Redundancy {
-        bucket.redundancy.unwrap_or(self.redundancy)
+        bucket.redundancy.unwrap_or_else(|| self.redundancy.get())
     }
 }
 

@@ -22,8 +22,12 @@ async fn start(versioning: Versioning) -> (Namespace, Bucket, MemoryCluster) {
     let db = kit::testing::database();
     let cluster = MemoryCluster::new(&db, 1, chunks::Options::default());
     let events = events::Events::new(&db, &Default::default());
-    let namespace =
-        Namespace { db, events, chunks: cluster.store(1), redundancy: "1".parse().unwrap() };
+    let namespace = Namespace {
+        db,
+        events,
+        chunks: cluster.store(1),
+        redundancy: "1".parse::<chunks::Redundancy>().unwrap().into(),
+    };
     namespace.create_bucket(Bucket { name: "b".into(), ..Bucket::default() }).await.unwrap();
     let bucket = configure(&namespace, &|bucket| bucket.versioning = versioning).await;
     (namespace, bucket, cluster)
@@ -36,10 +40,10 @@ async fn configure(namespace: &Namespace, change: &(dyn Fn(&mut Bucket) + Sync))
 
 /// Stores `text` in a blob, and also as the ETag.
 async fn put(namespace: &Namespace, bucket: &Bucket, key: &str, text: &str) -> Result<Object> {
-    let mut writer = namespace.chunks.writer(namespace.redundancy).await?;
+    let mut writer = namespace.chunks.writer(namespace.redundancy.get()).await?;
     writer.write(text.as_bytes()).await?;
     let (blob, modified_ms) = (writer.finish().await?, namespace.now_ms().await?);
-    let content = Content::Blobs(namespace.redundancy, vec![blob.extent()]);
+    let content = Content::Blobs(namespace.redundancy.get(), vec![blob.extent()]);
     let object = Object { etag: text.into(), content, modified_ms, ..Object::default() };
     namespace.put(bucket, key, &object, Some(&blob), &Condition::default(), &|_, _| Ok(())).await
 }
@@ -65,7 +69,7 @@ impl Backup {
         let mut blobs = Vec::new();
         for (_, object) in versions(namespace).await {
             for Extent { blob: id, size } in object.extents().iter().copied() {
-                let info = BlobInfo { id, size, redundancy: namespace.redundancy };
+                let info = BlobInfo { id, size, redundancy: namespace.redundancy.get() };
                 blobs.push((info, object.etag.clone().into()));
             }
         }
@@ -130,7 +134,7 @@ async fn a_rule_with_a_tag_aborts_only_the_uploads_that_have_it() {
         let upload = Upload {
             id: format!("{key:0>32}"),
             started_ms: 0,
-            redundancy: namespace.redundancy,
+            redundancy: namespace.redundancy.get(),
             algorithm: None,
             full_object: false,
             attributes: rows::Attributes { tags, ..Default::default() },
@@ -454,7 +458,7 @@ async fn lifecycle_rules_go_on_after_an_upload_that_its_client_has_ended() {
         let upload = Upload {
             id: "0".repeat(32),
             started_ms: 0,
-            redundancy: namespace.redundancy,
+            redundancy: namespace.redundancy.get(),
             algorithm: None,
             full_object: false,
             attributes: Default::default(),

@@ -16,7 +16,6 @@ use handle::db::Transaction;
 use kit::Context;
 use kit::resources::tasks::supervise;
 use s3s::dto::{BucketLifecycleConfiguration, LifecycleRule, Tag};
-use std::time::Duration;
 
 const PAGE: usize = 500;
 /// How many versions share a transaction. Delete markers move rows of up to 16 KiB.
@@ -103,10 +102,10 @@ pub fn spawn(context: &Context, namespace: &Namespace) {
 }
 
 async fn run(context: Context, namespace: Namespace) {
-    let interval = Duration::from_millis(context.settings().number("lifecycle_interval_ms"));
-    let abandoned_ms = context.settings().number("abandoned_upload_ms");
+    let interval = crate::settings::duration(context.settings(), "lifecycle_interval_ms");
     loop {
-        namespace.db.sleep(interval).await;
+        namespace.db.sleep_live(&interval).await;
+        let abandoned_ms = context.settings().number("abandoned_upload_ms");
         let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
         if first != Some(context.node()) {
             continue;

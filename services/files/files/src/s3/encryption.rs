@@ -79,7 +79,7 @@ pub async fn delete_bucket_encryption(
 }
 
 fn is_declared(api: &Api) -> bool {
-    api.context.settings().choice("disk_encryption") == "aes256"
+    api.context.settings().is("disk_encryption", "aes256")
 }
 
 fn check_algorithm(api: &Api, algorithm: &str) -> Result<()> {

@@ -65,11 +65,11 @@ pub struct OwnDocument(pub Vec<u8>);
 
 /// The domains whose subdomains are buckets. Under any other name, the path begins with the bucket.
 #[derive(Clone)]
-struct Domains(Arc<[String]>);
+struct Domains(kit::Live<Vec<String>>);
 
 impl Front {
     pub fn new(api: Api) -> Front {
-        let domains = Domains(api.context.settings().list("domains").into());
+        let domains = Domains(api.context.settings().live(|settings| settings.list("domains")));
         let operations = Operations(Arc::new(api));
         let [service, lasting_service] = [SKEW_SECONDS_MAX, u32::MAX]
             .map(|skew_seconds_max| library(&operations, &domains, skew_seconds_max, Vec::new()));
@@ -280,7 +280,7 @@ fn library(
 impl Domains {
     fn bucket<'a>(&self, host: &'a str) -> Option<&'a str> {
         let name = host.split(':').next()?;
-        let domains = self.0.iter().filter(|domain| name.ends_with(domain.as_str()));
+        let domains = self.0.get().into_iter().filter(|domain| name.ends_with(domain.as_str()));
         name.strip_suffix(domains.max_by_key(|domain| domain.len())?.as_str())?.strip_suffix('.')
     }
 

@@ -79,7 +79,7 @@ impl Client {
         let added = self.shared.body(old).split_off(base.size() as usize);
         let (mut object, blob) = self.receive(added, false).await?;
         let extents = [base.extents(), object.extents()].concat();
-        object.content = namespace::Content::Blobs(self.namespace.redundancy, extents);
+        object.content = namespace::Content::Blobs(self.namespace.redundancy.get(), extents);
         object.etag = object.size().to_string();
         let condition = Condition { sequence: Some(base.sequence), ..Condition::default() };
         self.store(key, object, blob, (Guard::Extends(base.sequence), condition)).await
@@ -193,7 +193,7 @@ impl Client {
         let upload = Upload {
             id: upload_id(id),
             started_ms: self.namespace.now_ms().await?,
-            redundancy: self.namespace.redundancy,
+            redundancy: self.namespace.redundancy.get(),
             algorithm: None,
             full_object: false,
             attributes,
@@ -353,14 +353,17 @@ impl Client {
             (namespace::Content::Inline(body.into()), None)
         } else {
             let blob = self.write_blob(&body).await?;
-            (namespace::Content::Blobs(self.namespace.redundancy, vec![blob.extent()]), Some(blob))
+            (
+                namespace::Content::Blobs(self.namespace.redundancy.get(), vec![blob.extent()]),
+                Some(blob),
+            )
         };
         let (modified_ms, attributes) = (self.namespace.now_ms().await?, self.any_attributes());
         Ok((Object { etag, content, modified_ms, attributes, ..Object::default() }, blob))
     }
 
     async fn write_blob(&self, body: &[u8]) -> Result<Written> {
-        let mut writer = self.namespace.chunks.writer(self.namespace.redundancy).await?;
+        let mut writer = self.namespace.chunks.writer(self.namespace.redundancy.get()).await?;
         writer.write(body).await?;
         let blob = writer.finish().await?;
         self.dawdle().await;

@@ -121,7 +121,12 @@ impl Run {
 
     fn namespace(&self, node: u64, db: Database) -> Namespace {
         let events = Events::new(&db, &Default::default());
-        Namespace { db, events, chunks: self.cluster.store(node), redundancy: self.redundancy }
+        Namespace {
+            db,
+            events,
+            chunks: self.cluster.store(node),
+            redundancy: self.redundancy.into(),
+        }
     }
 
     /// Gives the clients a new bucket whenever the last one has had enough requests.

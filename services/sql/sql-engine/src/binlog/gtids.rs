@@ -5,7 +5,6 @@
 
 use crate::session::Session;
 use crate::session::binlog::ReplicationVariables;
-use crate::settings::BINLOG_RETENTION;
 use sql_query::store_error;
 use sql_replication::GtidSet;
 use sql_replication::replica::{self, Status};
@@ -46,9 +45,6 @@ pub async fn load(session: &mut Session) -> Result<()> {
 }
 
 pub(crate) fn read(session: &Session, name: &str) -> Option<Value> {
-    if name == "binlog_expire_logs_seconds" {
-        return Some((session.engine().context.settings().number(BINLOG_RETENTION) * 3600).into());
-    }
     let ReplicationVariables::Read { identity, executed, purged } = &session.binlog.variables
     else {
         return None;

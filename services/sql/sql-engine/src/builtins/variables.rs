@@ -2,6 +2,7 @@
 
 use crate::binlog::gtids;
 use crate::session::Session;
+use crate::variables::cluster;
 use crate::variables::definitions::{self, Definition, VarScope};
 use sql_query::VariableScope;
 use sql_types::{Error, Result, Value};
@@ -28,6 +29,10 @@ pub fn read(session: &Session, scope: VariableScope, name: &str) -> Result<Value
 
 pub(crate) fn global_value(session: &Session, definition: &Definition) -> Value {
     if let Some(value) = gtids::read(session, definition.name) {
+        return value;
+    }
+    let is_global = matches!(definition.scope, VarScope::Global | VarScope::Constant);
+    if is_global && let Some(value) = cluster::read(&session.engine().context, definition.name) {
         return value;
     }
     match definition.name {

@@ -16,7 +16,7 @@ pub struct Events {
 
 impl Events {
     pub fn new(context: &kit::Context) -> Events {
-        let are_frozen = context.settings().numbers.contains_key(crate::settings::SERVES_BACKUP);
+        let are_frozen = context.settings().is_set(crate::settings::SERVES_BACKUP);
         Events {
             task: ElectedTask::new("sql-events", context),
             are_frozen,

@@ -21,7 +21,7 @@ pub struct Replication {
 
 impl Replication {
     pub fn new(context: &kit::Context, store: &Store) -> Replication {
-        let fence_command = context.settings().list(FENCE_COMMAND).to_vec();
+        let fence_command = context.settings().list(FENCE_COMMAND);
         Replication {
             replica: Replica::new(context, store.clone(), fence_command),
             changefeeds: Changefeeds::new(context, store.clone()),

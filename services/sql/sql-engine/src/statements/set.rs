@@ -9,7 +9,7 @@ use crate::session::replication::protection;
 use crate::session::{Session, WRITERS_LOCK};
 use crate::syntax::set::{Assignment, Scope, Source};
 use crate::variables::definitions::{self, Definition, VarScope};
-use crate::variables::isolation;
+use crate::variables::{cluster, isolation};
 use crate::{access, query};
 use sql_store::{Isolation, Mode, Wait};
 use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value};
@@ -18,6 +18,7 @@ use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value};
 struct Values {
     users: Vec<(String, (Value, Type))>,
     system: Vec<(Scope, &'static str, Value)>,
+    settings: Vec<kit::cluster_settings::Change>,
 }
 
 pub(crate) async fn assign(
@@ -27,7 +28,7 @@ pub(crate) async fn assign(
 ) -> Result<()> {
     session.transactions.begin_parts();
     let values = compute(session, cx, all).await;
-    let Values { users, system } = session.transactions.end_parts(values).await?;
+    let Values { users, system, settings } = session.transactions.end_parts(values).await?;
     // Drivers set these around each transaction.
     let is_of_transactions = |name: &str| {
         matches!(name, "autocommit" | "transaction_isolation" | "transaction_read_only")
@@ -35,12 +36,16 @@ pub(crate) async fn assign(
     if !users.is_empty() || !system.iter().all(|(_, name, _)| is_of_transactions(name)) {
         session.plans.invalidate();
     }
+    if !settings.is_empty() {
+        let access = session.access();
+        Box::pin(cluster::store(access.context(), access.caller(), &settings)).await?;
+    }
     session.user_variables.extend(users);
     apply(session, system).await
 }
 
 async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) -> Result<Values> {
-    let (mut users, mut system) = (Vec::new(), Vec::new());
+    let (mut users, mut system, mut settings) = (Vec::new(), Vec::new(), Vec::new());
     for assignment in all {
         let mut set = |name, value: &str| system.push((Scope::Session, name, Value::from(value)));
         match assignment {
@@ -69,6 +74,12 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
                     Source::Constant(value) => value.clone(),
                     Source::Expression(text) => query::evaluate(session, cx, text).await?.0,
                 };
+                let context = &session.engine().context;
+                if *scope == Scope::Global && cluster::is_stored(context, definition.name) {
+                    let value = (!matches!(source, Source::Default)).then_some(&value);
+                    settings.push(cluster::check(context, definition.name, value, cx)?);
+                    continue;
+                }
                 let mut value = definition.check(&value, cx)?;
                 if matches!(definition.kind, definitions::Kind::Optimizer) {
                     value = merged_switches(session, *scope, definition, &value)?;
@@ -90,7 +101,7 @@ async fn compute(session: &mut Session, cx: &mut Context, all: &[Assignment]) ->
             }
         }
     }
-    Ok(Values { users, system })
+    Ok(Values { users, system, settings })
 }
 
 /// `optimizer_switch` keeps the flags that an assignment does not name. As in MySQL, they are those
@@ -158,7 +169,7 @@ fn check_scope(session: &Session, scope: Scope, definition: &Definition) -> Resu
         _ if definition.scope == VarScope::Constant
             || matches!(name, "warning_count" | "error_count") =>
         {
-            (1238, format!("Variable '{name}' is a read only variable"))
+            (1238, cluster::read_only(&session.engine().context, name))
         }
         (Scope::Global, VarScope::Session) => (
             1228,

@@ -95,7 +95,7 @@ impl Users {
     }
 
     fn renew(&self, latest: &mut Option<(Instant, Arc<Directory>)>) -> Arc<Directory> {
-        let enforces_hosts = self.context.settings().choice(ACCOUNT_HOSTS) == "enforce";
+        let enforces_hosts = self.context.settings().is(ACCOUNT_HOSTS, "enforce");
         let entry = |user: kit::User| (user.name.clone(), Account::new(user, enforces_hosts));
         let accounts = self.context.users().list().into_iter().map(entry).collect();
         let directory = Arc::new(Directory { accounts, enforces_hosts });

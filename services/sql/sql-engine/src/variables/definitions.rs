@@ -83,7 +83,7 @@ pub const ALL: &[Definition] = &[
     constant("basedir", Kind::Text, "/"),
     both("big_tables", Kind::Switch, "OFF"),
     constant("binlog_checksum", Kind::Text, "CRC32"),
-    constant("binlog_expire_logs_seconds", ANY, "0"),
+    global("binlog_expire_logs_seconds", ANY, "0"),
     both("binlog_format", Kind::Choice(&["ROW", "STATEMENT"]), "ROW"),
     both("binlog_row_image", Kind::Choice(&["FULL"]), "FULL"),
     constant("binlog_row_metadata", Kind::Text, "FULL"),

@@ -3,6 +3,7 @@
 //! Global values are entries of the catalog. So unlike MySQL's, they hold for the whole cluster and
 //! survive restarts.
 
+pub(crate) mod cluster;
 pub mod definitions;
 
 use crate::catalog::Catalog;

@@ -52,7 +52,7 @@ pub async fn run(
                 manager.confirm().await?;
                 delete_abandoned_chunks(&manager).await?;
                 let last = manager.state().stored.feed_sequence;
-                feed::expire(&manager.db, last, manager.options.feed_retention).await?;
+                feed::expire(&manager.db, last, manager.options.feed_retention.get()).await?;
                 let start = feed::start(&manager.db).await?;
                 gaps_from = feed::gaps::collect(&manager.db, start, gaps_from).await?;
             }

@@ -472,7 +472,7 @@ fn a_destroyed_range_outlasts_the_snapshots_that_can_see_it() {
 fn the_feed_has_no_gaps_and_forgets_old_entries() {
     run(async {
         let (_network, [one, two, _]) =
-            cluster(Options { feed_retention: 10 * MINUTE, ..Options::default() }).await;
+            cluster(Options { feed_retention: (10 * MINUTE).into(), ..Options::default() }).await;
         let reader = two.clone();
         let waiting =
             database().spawn(async move { reader.read_feed(1, 10 * MINUTE).await.unwrap() });

@@ -51,7 +51,7 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     Topic::check_name(&new.name)?;
     let catalog = call.broker.topics.catalog();
     let partitions = Topic::check_partitions(match (new.partitions, new.assignments.len()) {
-        (-1, 0) => call.broker.options.partitions.into(),
+        (-1, 0) => call.broker.options.get().partitions.into(),
         (-1, assigned) => assigned as i64,
         (count, _) => count.into(),
     })?;
@@ -71,13 +71,13 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     let replicas = config.replicas().map_or(replicas, |own| i64::from(own).min(most) as i16);
     config.check(&default())?;
     permissions::check_new_quota(&call.broker.context, &call.caller, &config)?;
-    let describe = |key: &ConfigKey| CreatedConfig {
+    let describe = |config: &topics::Config, key: &ConfigKey, value: &str| CreatedConfig {
         name: key.name.into(),
-        value: config.get(key.name).into(),
-        source: source_of(&config, key),
+        value: value.into(),
+        source: source_of(config, key),
         ..default()
     };
-    let configs = Some(shown_keys().map(describe).collect());
+    let configs = Some(shown_keys().map(|it| describe(&config, it, config.get(it.name))).collect());
     let mut created = CreatedTopic { partitions: partitions as i32, configs, ..default() };
     if validate_only {
         created.replication_factor = replicas;
@@ -89,11 +89,8 @@ async fn create(call: &Call, new: &NewTopic, validate_only: bool) -> Result<Crea
     }
     let topic = catalog.create(&new.name, partitions, config).await?;
     created.id = topic.id;
-    created
-        .configs
-        .iter_mut()
-        .flatten()
-        .for_each(|one| one.value = topic.setting(&one.name).into());
+    let configs = shown_keys().map(|key| describe(&topic.config, key, topic.setting(key.name)));
+    created.configs = Some(configs.collect());
     let placements = call.broker.db.list_logs(Some(created.id)).await.unwrap_or_default();
     created.replication_factor =
         placements.first().map_or(replicas, |first| first.nodes.len() as i16);

@@ -169,7 +169,7 @@ async fn find(
     id: u128,
     may_create: bool,
 ) -> Result<Arc<Topic>, Refusal> {
-    let (catalog, options) = (call.broker.topics.catalog(), &call.broker.options);
+    let (catalog, options) = (call.broker.topics.catalog(), call.broker.options.get());
     let Some(name) = name else { return call.topic("", id, None).await };
     call.see(name)?;
     Topic::check_name(name)?;

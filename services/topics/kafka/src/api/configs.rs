@@ -1,17 +1,16 @@
-//! Reading and changing configurations. Those of topics and groups can be changed, and a broker's
-//! only read.
+//! Reading and changing the configurations of topics, groups and brokers.
 
 use super::admin::{replicas, update};
 use super::membership::SESSION_TIMEOUTS_MS;
-use super::{Call, all, group_settings, in_order, repeated};
+use super::{Call, all, broker_settings, group_settings, in_order, repeated};
 use crate::errors::Refusal;
 use crate::frames::FRAME_BYTES_MAX;
 use crate::permissions::{CONFIGURE, SEE_CONFIGS};
 use crate::transactions::TIMEOUT_MS_MAX;
 use crate::wire::*;
 use futures_util::FutureExt;
+use kit::settings::{Alias, Entry, Origin, Protocol, Scope};
 use std::collections::BTreeSet;
-use std::time::Duration;
 use topics::{
     CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_KEYS, REPLICAS, REPLICATION_FACTOR,
     Topic,
@@ -24,6 +23,7 @@ const GROUP: i8 = 32;
 
 // Where a value comes from.
 const SET_FOR_TOPIC: i8 = 1;
+const SET_FOR_CLUSTER: i8 = 3;
 const SET_FOR_BROKER: i8 = 4;
 const DEFAULT: i8 = 5;
 const SET_FOR_GROUP: i8 = 8;
@@ -42,21 +42,19 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
+const OTHER_RESOURCE: &str = "only topics, groups and brokers have configurations";
+
 pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let (mut resources, mut seen) = (Vec::new(), BTreeSet::new());
     for ConfigQuery { kind, name, keys } in request.resources {
         if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let is_own = |name: &str| name.is_empty() || name.parse::<u16>().is_ok();
         let mut found = match kind {
             TOPIC => topic_configs(call, &name, request.with_documentation).await,
             GROUP => group_configs(call, &name).await,
-            BROKER if is_own(&name) => Ok(broker_configs(call, &name).await),
-            _ => Err(Refusal::new(
-                Code::INVALID_REQUEST,
-                "only topics, groups and brokers have configurations",
-            )),
+            BROKER if is_broker(&name) => Ok(broker_configs(call, &name).await),
+            _ => Err(Refusal::invalid(OTHER_RESOURCE)),
         };
         let mut configs = found.as_mut().map(std::mem::take).unwrap_or_default();
         configs.retain(|config| {
@@ -105,7 +103,16 @@ pub(super) fn shown_keys() -> impl Iterator<Item = &'static ConfigKey> {
 pub(super) fn source_of(config: &Config, key: &ConfigKey) -> i8 {
     let is_usual_factor =
         key.name == REPLICATION_FACTOR && config.replicas().map(u64::from) == Some(REPLICAS);
-    if config.explicit(key.name).is_some() && !is_usual_factor { SET_FOR_TOPIC } else { DEFAULT }
+    match (config.explicit(key.name), config.inherited(key.name)) {
+        (Some(_), _) if !is_usual_factor => SET_FOR_TOPIC,
+        (_, Some(_)) => SET_FOR_CLUSTER,
+        _ => DEFAULT,
+    }
+}
+
+/// An empty name stands for all brokers.
+fn is_broker(name: &str) -> bool {
+    name.is_empty() || name.parse::<u16>().is_ok()
 }
 
 async fn alter_all(
@@ -152,20 +159,33 @@ async fn alter(
             update(call, &CONFIGURE, name, validate_only, &change).await
         }
         GROUP => {
-            let plain = |one: &ConfigChange| match one.operation {
-                SET => Ok((one.name.clone(), one.value.clone())),
-                DELETE => Ok((one.name.clone(), None)),
-                _ => Err(Refusal::new(Code::INVALID_CONFIG, "no setting of a group is a list")),
-            };
-            let named = changes.iter().map(plain).collect::<Result<Vec<_>, _>>()?;
+            let named = plain(changes, "a group")?;
             let others = group_settings::names().filter(|_| replaces).map(|key| (key.into(), None));
             group_settings::change(call, name, others.chain(named).collect(), validate_only).await
         }
-        _ => Err(Refusal::invalid(
-            "only topics and groups can be configured here; use the section [kafka] of the \
-             configuration file",
-        )),
+        BROKER if is_broker(name) => {
+            // In Kafka, a request for one broker leaves the defaults of all alone.
+            let resets_others = replaces && name.is_empty();
+            let named = plain(changes, "a broker")?;
+            let (context, caller) = (&call.broker.context, &call.caller);
+            let changes = broker_settings::check(context, caller, named, resets_others).await?;
+            if validate_only || changes.is_empty() {
+                return Ok(());
+            }
+            broker_settings::store(context, caller, &call.broker.topics, &changes).await
+        }
+        _ => Err(Refusal::invalid(OTHER_RESOURCE)),
     }
+}
+
+/// The keys with their new values, for a resource that has no lists.
+fn plain(changes: &[ConfigChange], owner: &str) -> Result<Vec<(String, Option<String>)>, Refusal> {
+    let named = |one: &ConfigChange| match one.operation {
+        SET => Ok((one.name.clone(), one.value.clone())),
+        DELETE => Ok((one.name.clone(), None)),
+        _ => Err(Refusal::new(Code::INVALID_CONFIG, format!("no setting of {owner} is a list"))),
+    };
+    changes.iter().map(named).collect()
 }
 
 async fn group_configs(call: &Call, group: &str) -> Result<Vec<DescribedConfig>, Refusal> {
@@ -227,48 +247,7 @@ async fn topic_configs(
 
 /// What tools and stream frameworks ask a broker. Without an `id`, they ask for the defaults of all.
 async fn broker_configs(call: &Call, id: &str) -> Vec<DescribedConfig> {
-    let (options, defaults) = (&call.broker.options, Config::default());
-    let (of_topics, ms) =
-        (|key| defaults.get(key).to_owned(), |it: Duration| it.as_millis().to_string());
-    let replicas = replicas(call).await.to_string();
-    let hours = |key| (defaults.number(key).unwrap_or(0) / 3_600_000).to_string();
-    let ids = ["broker.id", "node.id"].into_iter().filter(|_| !id.is_empty());
-    let configs = [
-        ("auto.create.topics.enable", options.auto_create_topics.to_string()),
-        ("compression.type", of_topics("compression.type")),
-        ("default.replication.factor", replicas.clone()),
-        ("delete.topic.enable", "true".into()),
-        ("group.coordinator.rebalance.protocols", "classic,consumer,share".into()),
-        ("group.consumer.heartbeat.interval.ms", ms(options.heartbeat_interval)),
-        ("group.consumer.session.timeout.ms", ms(options.session_timeout)),
-        ("group.initial.rebalance.delay.ms", ms(options.initial_rebalance_delay)),
-        ("group.max.session.timeout.ms", SESSION_TIMEOUTS_MS.end().to_string()),
-        ("group.min.session.timeout.ms", SESSION_TIMEOUTS_MS.start().to_string()),
-        ("log.cleaner.delete.retention.ms", of_topics("delete.retention.ms")),
-        ("log.cleaner.enable", "true".into()),
-        ("log.cleaner.max.compaction.lag.ms", of_topics("max.compaction.lag.ms")),
-        ("log.cleaner.min.cleanable.ratio", of_topics("min.cleanable.dirty.ratio")),
-        ("log.cleaner.min.compaction.lag.ms", of_topics("min.compaction.lag.ms")),
-        ("log.cleanup.policy", of_topics("cleanup.policy")),
-        ("log.dirs", "segments".into()),
-        ("log.message.timestamp.type", of_topics("message.timestamp.type")),
-        ("log.retention.bytes", of_topics("retention.bytes")),
-        ("log.retention.hours", hours("retention.ms")),
-        ("log.retention.ms", of_topics("retention.ms")),
-        ("log.roll.hours", hours("segment.ms")),
-        ("log.segment.bytes", of_topics("segment.bytes")),
-        ("message.max.bytes", of_topics("max.message.bytes")),
-        ("min.insync.replicas", of_topics("min.insync.replicas")),
-        ("num.partitions", options.partitions.to_string()),
-        ("offsets.retention.minutes", (options.offsets_retention_ms / 60_000).to_string()),
-        ("offsets.topic.replication.factor", replicas.clone()),
-        ("process.roles", "broker,controller".into()),
-        ("socket.request.max.bytes", FRAME_BYTES_MAX.to_string()),
-        ("transaction.max.timeout.ms", TIMEOUT_MS_MAX.to_string()),
-        ("transaction.state.log.replication.factor", replicas),
-        ("unclean.leader.election.enable", "false".into()),
-    ];
-    let describe = |(name, value): (&str, String)| DescribedConfig {
+    let described = |(name, value): (&str, String)| DescribedConfig {
         name: name.into(),
         value,
         read_only: true,
@@ -276,13 +255,58 @@ async fn broker_configs(call: &Call, id: &str) -> Vec<DescribedConfig> {
         kind: STRING,
         ..default()
     };
+    let of_setting = |(entry, alias): (&Entry, &Alias)| {
+        Some(DescribedConfig {
+            read_only: entry.scope() == Scope::Node,
+            source: if entry.origin == Origin::Cluster { SET_FOR_CLUSTER } else { SET_FOR_BROKER },
+            ..described((alias.name, alias.show(entry.value.as_ref()?)))
+        })
+    };
     let listeners = advertised_listeners(call, id).await.map(|it| ("advertised.listeners", it));
-    listeners
-        .into_iter()
-        .chain(ids.map(|key| (key, id.to_owned())))
-        .chain(configs)
-        .map(describe)
-        .collect()
+    let fixed = fixed(call).await;
+    let ids = ["broker.id", "node.id"].into_iter().filter(|_| !id.is_empty());
+    let of_node = listeners.into_iter().chain(ids.map(|key| (key, id.to_owned())));
+    let mut configs = Vec::from_iter(fixed.into_iter().chain(of_node).map(described));
+    let settings = call.broker.context.settings().all();
+    configs.extend(broker_settings::aliased(&settings).filter_map(of_setting));
+    configs.sort_by(|one, other| one.name.cmp(&other.name));
+    configs
+}
+
+/// The keys of a broker that cannot be changed.
+async fn fixed(call: &Call) -> Vec<(&'static str, String)> {
+    let (settings, defaults) = (call.broker.context.settings(), Config::default());
+    let of_topics = |key| defaults.get(key).to_owned();
+    let replicas = replicas(call).await.to_string();
+    let hours = |in_ms| {
+        let (entry, alias) = settings.aliased(Protocol::Kafka, in_ms)?;
+        let ms: i64 = alias.show(entry.value.as_ref()?).parse().ok()?;
+        Some(if ms < 0 { ms } else { ms / 3_600_000 }.to_string())
+    };
+    let in_hours = [("log.retention.hours", "log.retention.ms"), ("log.roll.hours", "log.roll.ms")];
+    let configs = [
+        ("default.replication.factor", replicas.clone()),
+        ("delete.topic.enable", "true".into()),
+        ("group.coordinator.rebalance.protocols", "classic,consumer,share".into()),
+        ("group.max.session.timeout.ms", SESSION_TIMEOUTS_MS.end().to_string()),
+        ("group.min.session.timeout.ms", SESSION_TIMEOUTS_MS.start().to_string()),
+        ("log.cleaner.enable", "true".into()),
+        ("log.cleaner.max.compaction.lag.ms", of_topics("max.compaction.lag.ms")),
+        ("log.cleaner.min.cleanable.ratio", of_topics("min.cleanable.dirty.ratio")),
+        ("log.cleaner.min.compaction.lag.ms", of_topics("min.compaction.lag.ms")),
+        ("log.cleanup.policy", of_topics("cleanup.policy")),
+        ("log.dirs", "segments".into()),
+        ("log.message.timestamp.type", of_topics("message.timestamp.type")),
+        ("min.insync.replicas", of_topics("min.insync.replicas")),
+        ("offsets.topic.replication.factor", replicas.clone()),
+        ("process.roles", "broker,controller".into()),
+        ("socket.request.max.bytes", FRAME_BYTES_MAX.to_string()),
+        ("transaction.max.timeout.ms", TIMEOUT_MS_MAX.to_string()),
+        ("transaction.state.log.replication.factor", replicas),
+        ("unclean.leader.election.enable", "false".into()),
+    ];
+    let in_hours = in_hours.into_iter().filter_map(|(name, in_ms)| Some((name, hours(in_ms)?)));
+    configs.into_iter().chain(in_hours).collect()
 }
 
 /// The addresses that Metadata gives for a broker, without and with TLS.

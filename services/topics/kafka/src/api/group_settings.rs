@@ -56,7 +56,7 @@ pub struct Cache(Option<(String, Duration, Settings)>);
 impl Settings {
     async fn read(call: &Call, group: &str) -> topics::Result<Settings> {
         let set = call.broker.topics.groups().settings(group).await?;
-        Ok(Settings { set, options: call.broker.options })
+        Ok(Settings { set, options: call.broker.options.get() })
     }
 
     pub fn get(&self, key: &Key) -> u64 {
@@ -94,7 +94,7 @@ pub async fn describe(
         Ok(()) => call.broker.queues.start(group).await?,
         Err(_) => None,
     };
-    let usual = if call.broker.options.shares_begin_at_end { "latest" } else { "earliest" };
+    let usual = if call.broker.options.get().shares_begin_at_end { "latest" } else { "earliest" };
     let with = |name: &'static str, value: String| (name, value, settings.set.contains_key(name));
     let numbers = KEYS.iter().map(|key| with(key.name, settings.get(key).to_string()));
     let start = (START, start.clone().unwrap_or_else(|| usual.into()), start.is_some());

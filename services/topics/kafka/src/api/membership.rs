@@ -32,7 +32,7 @@ pub async fn join(call: &Call, request: JoinGroupRequest) -> JoinGroupResponse {
     let client = client(call);
     let join = Join {
         new_id: new_id(call, request.instance.as_ref().unwrap_or(&client.id)),
-        initial_delay: call.broker.options.initial_rebalance_delay,
+        initial_delay: call.broker.options.get().initial_rebalance_delay,
         version: call.version(),
         request,
         client,

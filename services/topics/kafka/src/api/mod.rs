@@ -2,7 +2,8 @@
 
 mod acls;
 mod admin;
-pub mod cluster;
+mod broker_settings;
+mod cluster;
 mod commits;
 mod configs;
 mod credentials;

@@ -84,7 +84,7 @@ async fn change(call: &Call, entry: &QuotaChanges, validate_only: bool) -> Resul
     }
     let (context, is_new) = (&call.broker.context, is_new(call, user));
     if validate_only || max_bytes_per_s.is_none_or(|rate| rate == 0 && is_new) {
-        let is_allowed = permissions::is_administrator(context, &call.caller);
+        let is_allowed = context.is_administrator(&call.caller);
         return if is_allowed { Ok(()) } else { Err(UserError::Denied.into()) };
     }
     Ok(context

@@ -24,8 +24,8 @@ use crate::transactions::channel;
 use crate::wire::Code;
 use futures_util::future::{FutureExt, OptionFuture};
 use handle::db::{Database, Version};
-use kit::Peers;
 use kit::resources::tasks::supervise;
+use kit::{Live, Peers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -51,7 +51,7 @@ pub struct Coordinator {
     topics: Topics,
     peers: Peers,
     presence: Presence,
-    session_timeout: Duration,
+    session_timeout: Live<Duration>,
     slots: Arc<Mutex<BTreeMap<String, Arc<Slot>>>>,
 }
 
@@ -97,7 +97,7 @@ pub struct Claim {
 }
 
 impl Coordinator {
-    pub fn new(topics: Topics, peers: Peers, session_timeout: Duration) -> Coordinator {
+    pub fn new(topics: Topics, peers: Peers, session_timeout: Live<Duration>) -> Coordinator {
         let presence = Presence::start(topics.database(), peers.clone());
         Coordinator { topics, peers, presence, session_timeout, slots: Arc::default() }
     }
@@ -224,7 +224,7 @@ impl Coordinator {
             return Ok(loaded);
         }
         let (row, version) = self.topics.groups().get(name).await?.unwrap_or_default();
-        let group = Group::restore(&row, self.db().now(), self.session_timeout)?;
+        let group = Group::restore(&row, self.db().now(), self.session_timeout.get())?;
         let (generation, waiting) = (group.generation(), BTreeMap::new());
         let topics::Group { owner, topics, .. } = row;
         let lacks_topics = group.topics().is_some_and(|current| current != topics);

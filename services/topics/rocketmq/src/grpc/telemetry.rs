@@ -104,7 +104,7 @@ async fn answer(call: &Call, mut settings: Settings) -> Option<Settings> {
                 true => exponential(1_000, 7_200_000),
                 false => Strategy::CustomizedBackoff(CustomizedBackoff { next }),
             };
-            (broker.options.attempts.cast_signed(), strategy)
+            (broker.options.get().attempts.cast_signed(), strategy)
         }
     };
     let backoff_policy = Some(RetryPolicy { max_attempts, strategy: Some(strategy) });

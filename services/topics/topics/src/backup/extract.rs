@@ -166,7 +166,9 @@ impl Extraction {
                 send(cluster, "DELETE", &target(left), None)?;
             }
         }
-        let mut config = saved.config.entries().clone();
+        // This cluster's defaults could delete records that those of the backup have kept.
+        let mut config = saved.config.inherited.clone();
+        config.extend(saved.config.entries().clone());
         config.retain(|key, _| !IMPORT_KEYS.contains(&key.as_str()));
         let body = json!({"name": name, "partitions": saved.partitions, "config": config});
         cluster.json("POST", "/v1/topics", Some(&body), PATIENCE)?.json()

@@ -71,7 +71,8 @@ impl Section for Topics {
             return Err(format!("it has {old} partitions, and cannot go back to {new}"));
         }
         let config = |settings: &Option<apply::Settings>| {
-            Config(settings.iter().flatten().map(|(key, it)| (key.clone(), text(it))).collect())
+            let own = settings.iter().flatten().map(|(key, it)| (key.clone(), text(it)));
+            Config { own: own.collect(), ..Config::default() }
         };
         config(&change.after).check(&config(&change.before)).map_err(|why| why.to_string())
     }

@@ -34,7 +34,7 @@ async fn running(cluster: &kit::testing::Cluster) -> (Held, Partition, Arc<Silen
     for node in [1, 2] {
         let context = cluster.context(&crate::SERVICE, node);
         let held = Held::new(&Topics::new(context.database()));
-        context.database().spawn(held.run(context.peers(), producers.clone(), POLICY));
+        context.database().spawn(held.run(context.peers(), producers.clone(), POLICY.into()));
     }
     let topic = topics.catalog().create("orders", 1, crate::Config::default()).await.unwrap();
     (Held::new(&topics), topics.partition(&topic, 0).unwrap(), producers)
@@ -47,7 +47,7 @@ async fn keys(partition: &Partition) -> Vec<String> {
 
 fn releaser(held: &Held) -> Scanner {
     let checker = Arc::new(Silent::default());
-    Scanner { held: held.clone(), clock: Clock::Release, checker, policy: POLICY }
+    Scanner { held: held.clone(), clock: Clock::Release, checker, policy: POLICY.into() }
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ use super::{CheckPolicy, Checker, Held, purge};
 use crate::catalog::decode_row;
 use crate::{Error, Result};
 use futures_util::{StreamExt, future, stream};
+use handle::Live;
 use handle::db::Range;
 use handle::peers::Peers;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +35,7 @@ pub(super) struct Scanner {
     pub held: Held,
     pub clock: Clock,
     pub checker: Arc<dyn Checker>,
-    pub policy: CheckPolicy,
+    pub policy: Live<CheckPolicy>,
 }
 
 /// No timer is known to lie before this time.
@@ -47,7 +48,7 @@ struct Alarm {
 impl Held {
     /// Releases and checks messages when they are due. Every node runs this for ever. Until the
     /// first message is held, it only waits for that.
-    pub async fn run(self, peers: Peers, checker: Arc<dyn Checker>, policy: CheckPolicy) {
+    pub async fn run(self, peers: Peers, checker: Arc<dyn Checker>, policy: Live<CheckPolicy>) {
         while self.first_use().await.is_err() {
             self.db().sleep(TICK * 4).await;
         }
@@ -55,7 +56,7 @@ impl Held {
             held: self.clone(),
             clock,
             checker: checker.clone(),
-            policy,
+            policy: policy.clone(),
         });
         future::join(releases.run(&peers), checks.run(&peers)).await;
     }
@@ -210,7 +211,7 @@ impl Scanner {
                 held.release(&held.topics.partition(&topic, first.partition)?, due).await
             }
             Clock::Check => {
-                held.check(&topic, first, &*self.checker, self.policy).await.map(|()| None)
+                held.check(&topic, first, &*self.checker, self.policy.get()).await.map(|()| None)
             }
         }
     }

@@ -108,7 +108,7 @@ impl Queue {
         let topics = &self.queues.topics;
         let mut config = Config::default();
         if self.topic.config.batch_bytes_max() > config.batch_bytes_max() {
-            config.set("max.message.bytes", self.topic.config.explicit("max.message.bytes"))?;
+            config.set("max.message.bytes", Some(self.topic.config.get("max.message.bytes")))?;
         }
         let topic = topics.catalog().get_or_create(&self.dead_topic(), 1, config).await?;
         let mut copy = None;

@@ -1,18 +1,20 @@
 //! CONFIG: the Redis settings that have a meaning here, and those that have none but that programs
 //! set anyway.
 //!
-//! A changed setting applies to this node until it stops. A setting that would make a false
-//! promise, such as one limit for all databases or not writing the log, is refused with the reason.
+//! The parameters that are [settings of the cluster](crate::settings) are stored there. Any other
+//! change applies to this node until it stops. A setting that would make a false promise, such as one
+//! limit for all databases or not writing the log, is refused with the reason.
 
 use crate::resp::conn::subscriber;
 use crate::resp::reply::answer::write_status;
 use crate::resp::reply::errors::{CommandError, arity};
 use crate::resp::reply::format::{Format, Plan};
 use crate::resp::server::latency::Latency;
-use crate::resp::server::shared::Server;
+use crate::resp::server::shared::{KEYSPACE_EVENTS as EVENTS, Server};
 use crate::resp::server::stats::Stats;
+use crate::settings::{Outcome, Parameter};
 use api::{Call, channel};
-use base::Bytes;
+use base::{Bytes, ConnId};
 use state::keyspace::events::Events;
 use state::kv::BUCKETS;
 use state::redis::args::{is, matches};
@@ -34,10 +36,7 @@ enum Form {
 
 use Form::{Letters, Memory, Number, OneOf, Text, YesNo};
 
-/// The one among them that does mean something: to the node.
-const EVENTS: &str = "notify-keyspace-events";
-
-/// Settings that change nothing here, with Redis' own values.
+/// Settings that change nothing in the gateway, with Redis' own values.
 #[rustfmt::skip] // A table reads as a table.
 const IDLE: &[(&str, &str, Form)] = &[
     ("acllog-max-len", "128", Number),
@@ -157,18 +156,63 @@ fn shown(all: &[(String, String)], asked: &[Bytes]) -> Vec<(Bytes, String)> {
     shown
 }
 
+/// The first step of CONFIG SET: has the cluster store those parameters that are its settings. Returns
+/// false while that is under way.
+pub fn store(server: &mut Server, conn: ConnId, args: &[Bytes]) -> bool {
+    server.config_outcome = None;
+    let (Some(cluster), true) = (&server.options.settings, args.len().is_multiple_of(2)) else {
+        return true;
+    };
+    let Ok(changes) = changes(server, &args[2..]) else { return true };
+    let text = |word: &Bytes| String::from_utf8_lossy(word).into_owned();
+    let parameter = |(pair, change): (&[Bytes], Change)| {
+        let name = text(&pair[0]);
+        let value = match change {
+            Change::Nothing => return None,
+            Change::Stored(value) => value,
+            _ => text(&pair[1]),
+        };
+        cluster.has_parameter(&name).then_some(Parameter { name, value })
+    };
+    let parameters = Vec::from_iter(args[2..].chunks(2).zip(changes).filter_map(parameter));
+    if parameters.is_empty() {
+        return true;
+    }
+    server.config_outcome = cluster.store(conn, &parameters);
+    server.config_outcome.is_some()
+}
+
 /// CONFIG SET name value [name value ...]: all of them or none.
 pub fn set(server: &mut Server, args: &[Bytes]) -> Plan {
     if !args.len().is_multiple_of(2) {
         return Err(arity("config|set"));
     }
-    let changes = changes(server, &args[2..])?;
-    let events = changes.iter().find_map(|change| match change {
-        Change::Idle(EVENTS, letters) => Events::of(letters.as_bytes()),
-        _ => None,
-    });
+    let mut changes = changes(server, &args[2..])?;
+    let mut events = None;
+    match server.config_outcome.take() {
+        Some(Outcome::Failed { name, why }) => return Err(failed(name.as_bytes(), &why)),
+        Some(Outcome::Stored) => {
+            server.take_settings();
+            changes.retain(|it| !matches!(it, Change::Idle(EVENTS, _) | Change::Timeout(_)));
+        }
+        Some(Outcome::NotFinalized) | None => events = unstored_events(&changes),
+    }
     changes.into_iter().for_each(|change| change.make(server));
     Ok((Call::Channel(Box::new(channel::Call::Events(events))), Format::Done))
+}
+
+/// Where no settings are stored, the nodes tell each other which notifications to publish, and keep
+/// that in memory.
+fn unstored_events(changes: &[Change]) -> Option<Events> {
+    changes.iter().find_map(|change| match change {
+        Change::Idle(EVENTS, letters) => Events::of(letters.as_bytes()),
+        _ => None,
+    })
+}
+
+fn failed(name: &[u8], why: &str) -> CommandError {
+    let before = "ERR CONFIG SET failed (possibly related to argument '";
+    CommandError::quoting(before, name, &format!("') - {why}"))
 }
 
 /// A setting's new value.
@@ -177,6 +221,8 @@ enum Change {
     Timeout(u64),
     Timing(Setter, i64),
     Tracking(bool),
+    /// Only the cluster's settings can take this one.
+    Stored(String),
     Nothing,
 }
 
@@ -187,7 +233,7 @@ impl Change {
             Change::Timeout(seconds) => server.options.timeout = Duration::from_secs(seconds),
             Change::Timing(set, number) => set(server, number),
             Change::Tracking(on) => server.latency.tracking = on,
-            Change::Nothing => {}
+            Change::Stored(_) | Change::Nothing => {}
         }
     }
 }
@@ -201,14 +247,7 @@ fn changes(server: &Server, pairs: &[Bytes]) -> Result<Vec<Change>, CommandError
             true => Err("duplicate parameter".to_owned()),
             false => change(server, name, value)?,
         };
-        changes.push(change.map_err(|why| {
-            let after = format!("') - {why}");
-            CommandError::quoting(
-                "ERR CONFIG SET failed (possibly related to argument '",
-                name,
-                &after,
-            )
-        })?);
+        changes.push(change.map_err(|why| failed(name, &why))?);
     }
     Ok(changes)
 }
@@ -245,14 +284,19 @@ fn change(
     if is(value, now) {
         return Ok(Ok(Change::Nothing));
     }
+    if server.options.settings.as_ref().is_some_and(|cluster| cluster.has_parameter(name)) {
+        return Ok(read(value, Memory).map(Change::Stored));
+    }
     Ok(Err(match &name[..] {
         "maxmemory" | "maxmemory-policy" => {
             "each database has its own limit here; use UNDERPIN.BUCKET LIMIT db size policy"
                 .to_owned()
         }
         "appendonly" => "every write is always synced to disk here".to_owned(),
-        _ => "can't set immutable config; change it in the node's configuration and restart"
+        "port" => "can't set immutable config; change `listen.resp` in the node's configuration \
+                   and restart the node"
             .to_owned(),
+        _ => "can't set immutable config; it is fixed here".to_owned(),
     }))
 }
 

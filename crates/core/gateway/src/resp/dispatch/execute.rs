@@ -6,7 +6,7 @@ use super::{exec, handlers, wrappers};
 use crate::guard::sleep;
 use crate::resp::commands::filtered_scan::{self, ScanStep};
 use crate::resp::commands::pause::{self, Unblock};
-use crate::resp::commands::{buckets, info, pubsub, sentinel, system_buckets, transaction};
+use crate::resp::commands::{buckets, config, info, pubsub, sentinel, system_buckets, transaction};
 use crate::resp::conn::Conn;
 use crate::resp::options::ClusterMode;
 use crate::resp::reply::errors::{CommandError, exec_abort};
@@ -161,6 +161,7 @@ fn lacks_facts(
         Run::Local(L::ClientList) => {
             server.options.discovery.lists_all_clients && !server.refresh_other_clients()
         }
+        Run::Call(C::ConfigSet) => !config::store(server, conn.id, args),
         Run::Call(C::Info) => {
             let sections = info::sections(conn, &args[1..]);
             let has = |names: &[&str]| names.iter().any(|name| sections.contains(name));

@@ -115,8 +115,8 @@ pub fn ready(
             );
         tells || !spec.has(LOADING) || spec.has(ADMIN) && spec.has(NO_SCRIPT)
     };
-    if !server.guard.knows() && needs_rules() {
-        return Ok(Ready::Later); // Nobody knows yet who may do what.
+    if (!server.guard.knows() || server.cluster_settings.holds_requests()) && needs_rules() {
+        return Ok(Ready::Later); // Nobody knows yet who may do what, or with which settings.
     }
     let about_users = spec.name.starts_with("acl|");
     if !about_users && !matches!(spec.name, "auth" | "hello") {

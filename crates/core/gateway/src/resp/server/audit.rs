@@ -84,8 +84,12 @@ fn is_change(spec: &Spec, args: &[Bytes]) -> bool {
     }
 }
 
-/// What a request is about: keys, or the name of a user, a bucket, a lock, a namespace or a path.
+/// What a request is about: keys, or the name of a user, a bucket, a lock, a namespace, a path or a
+/// parameter.
 fn about<'a>(spec: &Spec, args: &'a [Bytes]) -> Vec<&'a [u8]> {
+    if spec.name == "config|set" {
+        return args[2..].iter().step_by(2).take(NAMES_MAX).map(|name| &name[..]).collect();
+    }
     let named = match spec.name {
         "acl|setuser" | "acl|deluser" | "underpin.bucket" | "underpin.watch" => args.get(2),
         "underpin.tree" => args.get(1),

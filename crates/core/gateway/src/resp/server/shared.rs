@@ -14,12 +14,16 @@ use crate::resp::conn::settings::State;
 use crate::resp::options::Options;
 use crate::resp::surroundings::{CachePart, KeyCount, ProcessUsage};
 use crate::sampler::Sampler;
+use crate::settings::{Follower, Outcome};
 use base::{ConnId, Mono, Random, Time};
 use state::kv::KeyFilter;
 use state::users::{DEFAULT, Denied, User};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The parameter that selects keyspace notifications.
+pub const KEYSPACE_EVENTS: &str = "notify-keyspace-events";
 
 /// Connections whose user has changed since they were last reviewed, each with the user as it was.
 pub type Unreviewed = BTreeMap<ConnId, Arc<User>>;
@@ -34,8 +38,11 @@ pub struct Server {
     pub stats: Stats,
     pub slowlog: Slowlog,
     pub latency: Latency,
-    /// Settings without a meaning here that somebody set.
+    /// Settings without a meaning here that somebody set, and the keyspace notifications.
     pub settings: BTreeMap<&'static str, String>,
+    pub cluster_settings: Follower,
+    /// What the cluster has made of the `CONFIG SET` that is about to run.
+    pub config_outcome: Option<Outcome>,
     pub pause: Pause,
     /// Until then at most, requests wait for users that were changed from here.
     pub users_due: Mono,
@@ -62,6 +69,8 @@ impl Server {
     /// No connections yet.
     pub fn new(options: Options) -> Server {
         Server {
+            cluster_settings: Follower::new(options.settings.clone()),
+            config_outcome: None,
             random: Random::new(options.seed),
             sampler: Sampler::new(options.traced_one_in, !options.seed),
             guard: Guard::new(options.policy.clone(), options.password.clone()),
@@ -108,8 +117,23 @@ impl Server {
         Some(result)
     }
 
+    /// Takes over what has changed about the cluster's settings.
+    #[cold]
+    pub fn take_settings(&mut self) {
+        let Some(values) = self.cluster_settings.news() else { return };
+        self.options.value_bytes_max = values.value_bytes_max;
+        self.options.timeout = values.timeout;
+        self.options.discovery = values.discovery;
+        self.options.policy.audit_skips_key_writes = values.audit_skips_key_writes;
+        self.sampler.set_rate(values.traced_one_in);
+        self.settings.extend(values.keyspace_events.map(|it| (KEYSPACE_EVENTS, it.letters())));
+    }
+
     /// Takes over what has changed about the users.
     pub fn look_up(&mut self) {
+        if self.cluster_settings.is_starting() {
+            self.take_settings();
+        }
         if self.guard.is_current() {
             return;
         }

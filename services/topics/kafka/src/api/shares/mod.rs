@@ -213,7 +213,11 @@ fn check_group(call: &Call, permission: &Permission, group: &str) -> Result<(), 
 /// A group's queue, which begins where the broker's setting says unless the group has its own.
 fn queue(call: &Call, topic: &Arc<Topic>, group: &str) -> topics::Result<Queue> {
     let queue = call.broker.queues.queue(topic, group)?;
-    Ok(if call.broker.options.shares_begin_at_end { queue.latest_by_default() } else { queue })
+    Ok(if call.broker.options.get().shares_begin_at_end {
+        queue.latest_by_default()
+    } else {
+        queue
+    })
 }
 
 fn by_topic<T>(answers: BTreeMap<(u128, i32), T>) -> impl Iterator<Item = (u128, Vec<T>)> {

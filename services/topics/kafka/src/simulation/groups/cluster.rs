@@ -49,9 +49,12 @@ impl Cluster {
         let process = Process::new(self.world.clone());
         let world: Arc<dyn World> = Arc::new(process.clone());
         let db = (self.connect)(node, world.clone());
-        let mut settings = kit::testing::settings(&crate::SERVICE);
-        settings.numbers.insert("session_timeout_ms", self.session.as_millis() as u64);
-        settings.numbers.insert("initial_rebalance_delay_ms", self.draw(2) * 200);
+        let (session_ms, delay_ms) = (self.session.as_millis(), self.draw(2) * 200);
+        let values = [
+            ("session_timeout_ms", &*session_ms.to_string()),
+            ("initial_rebalance_delay_ms", &*delay_ms.to_string()),
+        ];
+        let settings = kit::testing::settings_with(&crate::SERVICE, &values);
         let host = Arc::new(BrokerHost::new(node, self.suspicions.clone(), db, world));
         let mut started = crate::start(&Context::new(host, &crate::SERVICE, settings)).unwrap();
         let broker = (process, started.streams.remove(0).1);

@@ -1,16 +1,30 @@
-//! `underpin config`: reads a configuration over, and says what holds and why.
+//! `underpin config`: checks and shows a node's configuration. `stored` has the verbs for the
+//! settings of a running cluster.
+
+pub mod stored;
 
 use crate::cli::Done;
 use crate::config::{Config, Loaded, Problem, Sources, changed_defaults, conflicts};
 use crate::report::{Failed, put, say};
 use std::path::{Path, PathBuf};
 
-/// Validate a node's configuration, or show its effective values
+/// Show and change the cluster's settings, or check a node's configuration
 #[derive(Debug, clap::Subcommand)]
 pub enum Verb {
+    /// Show the settings of a running cluster, and where each value comes from
+    ///
+    /// A node uses the first of these: its flag --set, the value that the cluster stores, its
+    /// environment, its file and the default.
+    Get(stored::Get),
+    /// Store a setting in the cluster
+    ///
+    /// All nodes use it at once, in place of what their files say.
+    Set(stored::Set),
+    /// Remove stored settings, so that the nodes' files or the defaults apply again
+    Reset(stored::Reset),
     /// Report every error in the configuration
     Check(Files),
-    /// Print the effective value of every setting
+    /// Print every value of a node's configuration, without the cluster's stored ones
     Show {
         #[command(flatten)]
         files: Files,
@@ -49,7 +63,7 @@ pub struct Files {
     /// The configuration file; several, for nodes that share a process (may be repeated)
     #[arg(long, value_name = "FILE", default_value = "underpin.toml", num_args = 1..)]
     pub config: Vec<PathBuf>,
-    /// Override a setting of every file and the environment (may be repeated)
+    /// Override a setting of every file, the environment and the cluster (may be repeated)
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,
 }
@@ -81,6 +95,9 @@ fn wrong(problems: Vec<Problem>) -> Failed {
 /// Carries it out.
 pub fn run(verb: &Verb) -> Done {
     match verb {
+        Verb::Get(args) => stored::get(args),
+        Verb::Set(args) => stored::set(args),
+        Verb::Reset(args) => stored::reset(args),
         Verb::Check(files) => {
             let configs = files.configs()?;
             let mut nodes = files.config.iter().zip(&configs);
