@@ -11,7 +11,8 @@
 //! | --- | --- |
 //! | `service` | the declaration: settings, listeners, permissions, page tab, commands, hooks |
 //! | `context` | what a running service can ask of its node |
-//! | [`settings`] | the declaration of a setting, its value on a node, and the cluster's store |
+//! | [`settings`] | the declaration of a setting, and its value on a node |
+//! | [`cluster_settings`] | the values that the cluster stores, and how they are changed |
 //! | `hooks` | what a service tells its node: its health, its readiness, and what a stop needs |
 //! | [`role`] | work that one elected node does for the cluster |
 //! | `caller` | who is at the other end of a connection |
@@ -42,6 +43,7 @@ mod audit;
 pub mod backup;
 mod caller;
 pub mod cli;
+pub mod cluster_settings;
 mod context;
 pub mod extract;
 mod hooks;

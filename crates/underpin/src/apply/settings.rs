@@ -11,7 +11,8 @@ use crate::status::list;
 use kit::apply::{Change, Items, KeyKind, Section};
 use kit::cli::Remote;
 use kit::cli::spelling::advice;
-use kit::settings::{BUCKET, Error, PATH, Scope};
+use kit::cluster_settings::{BUCKET, Error, PATH};
+use kit::settings::Scope;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -11,6 +11,7 @@ use host::local::Security;
 use host::proxies::ByListener;
 use host::sizing::{self, Sharing, Sizes};
 use kit::secrets::Keys;
+use kit::settings::{self as declared, Configured, Given};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -273,7 +274,7 @@ impl Loaded {
                     || matches!(setting.section, "listen" | "storage" | "secrets" | "proxies")
                     || matches!(setting.full_name, sizing::REQUESTS | sizing::IO_THREADS)
                     || sql::cache_sizes(0).iter().any(|(name, _)| *name == setting.full_name)
-                    || matches!(setting.kind, Kind::Plain(kit::settings::Kind::List(_)));
+                    || matches!(setting.kind, Kind::Plain(declared::Kind::List(_)));
             if value.is_none() && !optional {
                 problems.push(self.missing(setting));
             }
@@ -328,7 +329,7 @@ impl Loaded {
             zookeeper: self.address("listen.zookeeper"),
             http: self.address("listen.http"),
             listeners: self.addresses("listen", optional_listeners()),
-            settings: super::services::configured(self),
+            settings: self.configured(),
             cluster: ClusterId(self.cluster()),
             peers,
             secret,
@@ -358,6 +359,28 @@ impl Loaded {
             numbers: self.numbers(),
             log_level: self.text("logging.level").parse().expect("a choice of the table"),
         })
+    }
+
+    /// What the node uses where the cluster stores nothing, and shows to administrators. The values
+    /// of the kind [`Kind::Secret`] are hidden.
+    fn configured(&self) -> Configured {
+        let given = |(value, origin): &(Value, Origin)| Given {
+            value: Some(match value {
+                Value::Number(number) => declared::Value::Number(*number),
+                Value::Text(text) => declared::Value::Text(text.clone()),
+                Value::List(items) => declared::Value::List(items.clone()),
+                other => declared::Value::Text(other.to_string().replace('"', "")),
+            }),
+            origin: match origin {
+                Origin::Default | Origin::Derived(_) => declared::Origin::Default,
+                Origin::File(_) => declared::Origin::File,
+                Origin::Variable(_) => declared::Origin::Environment,
+                Origin::Flag(_) => declared::Origin::Flag,
+            },
+        };
+        let mut all = super::services::unconfigured();
+        all.extend(self.values.iter().map(|(name, value)| ((*name).to_owned(), given(value))));
+        all
     }
 
     /// Whether no source gives a setting that has a default.

@@ -1,11 +1,8 @@
-//! The settings that services and the host declare: their rows in the table of all settings, and the
-//! values that a node gives them.
+//! The settings that services and the host declare, as rows of the table of all settings.
 
-use super::layers::{Loaded, Origin};
 use super::settings::{Kind, SETTINGS, Setting, row};
-use super::value::Value;
 use crate::services::{ALL, listeners};
-use kit::settings::{self, Configured, Given};
+use kit::settings::{Configured, Given, Origin};
 
 /// `listen.NAME` and `tls.NAME` of each listener with their advertised addresses, and then the
 /// declared settings. The table is built once and lives as long as the process, so names are leaked.
@@ -37,31 +34,8 @@ pub fn settings() -> Vec<Setting> {
     settings
 }
 
-/// What a node with this configuration uses where the cluster stores nothing, and shows to
-/// administrators. It holds no secret.
-pub fn configured(loaded: &Loaded) -> Configured {
-    let given = |(value, origin): &(Value, Origin)| Given {
-        value: Some(match value {
-            Value::Number(number) => settings::Value::Number(*number),
-            Value::Text(text) => settings::Value::Text(text.clone()),
-            Value::List(items) => settings::Value::List(items.clone()),
-            other => other.to_string().replace('"', "").as_str().into(),
-        }),
-        origin: match origin {
-            Origin::Default | Origin::Derived(_) => settings::Origin::Default,
-            Origin::File(_) => settings::Origin::File,
-            Origin::Variable(_) => settings::Origin::Environment,
-            Origin::Flag(_) => settings::Origin::Flag,
-        },
-    };
-    let all =
-        loaded.settings().map(|(it, value)| (it.full_name.into(), value.map_or(UNSET, given)));
-    all.collect()
-}
-
-/// The same for a node of `underpin dev`, which has no configuration.
+/// What a node is given that has no configuration, as in `underpin dev`.
 pub fn unconfigured() -> Configured {
-    SETTINGS.iter().map(|setting| (setting.full_name.into(), UNSET)).collect()
+    let unset = Given { value: None, origin: Origin::Default };
+    SETTINGS.iter().map(|setting| (setting.full_name.into(), unset.clone())).collect()
 }
-
-const UNSET: Given = Given { value: None, origin: settings::Origin::Default };

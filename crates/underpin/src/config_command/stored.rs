@@ -7,7 +7,7 @@ use crate::status::{list, word};
 use crate::table::Table;
 use cmdline::remote::Remote;
 use kit::cli::spelling::nearest;
-use kit::settings::PATH;
+use kit::cluster_settings::PATH;
 use serde_json::Value;
 
 #[derive(Debug, clap::Args)]

@@ -9,7 +9,7 @@
 //! | `sequence/ID…` | where [an older producer](crate::sequences) has begun in a topic |
 //! | `sent/ID…` | [messages of SQL](crate::commits::deleted) that a topic has had and deleted |
 //! | `restored` | when a restore last began, which stops [late] deletions |
-//! | `defaults` | the cluster's [defaults] for topics |
+//! | `defaults` | the cluster's [defaults](crate::defaults) for topics |
 //! | `changed` | a random number that each change or deletion replaces, to empty the nodes' caches |
 //!
 //! A topic's row is written first and its logs follow. The row says *pending* until they match it,
@@ -20,7 +20,8 @@ pub(crate) mod late;
 mod staged;
 pub(crate) mod tombstone;
 
-use crate::{Config, Error, Result, defaults};
+use crate::inherited::{self, Inherited};
+use crate::{Config, Error, Result};
 use base::codec::{DecodeError, Reader, Writer};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -340,7 +341,7 @@ impl Catalog {
                 }
                 let is_recreated = txn.get(&TOPICS, former_key(name)).await?.is_some();
                 let mut topic = Topic { is_recreated, ..topic.clone() };
-                topic.config.inherited = defaults::read(&txn).await?;
+                topic.config.inherited = read_inherited(&txn).await?;
                 txn.set(&TOPICS, name_key(name), topic.encode());
                 txn.set(&TOPICS, id_key("id", id), encode_row(|row| row.blob(name.as_bytes())));
                 Ok(is_recreated)
@@ -407,7 +408,7 @@ impl Catalog {
     pub(crate) async fn inherit_defaults(&self, name: &str) -> Result<()> {
         let inherit = |txn: db::Transaction| async move {
             let mut topic = read(&txn, name).await?;
-            topic.config.inherited = defaults::read(&txn).await?;
+            topic.config.inherited = read_inherited(&txn).await?;
             let version = topic.config_version;
             txn.set(&TOPICS, name_key(name), topic.following(version).encode());
             txn.set(&TOPICS, CHANGED, encode_row(|row| row.u64(self.db.random())));
@@ -514,6 +515,15 @@ async fn read(txn: &db::Transaction, name: &str) -> Result<Topic> {
     let missing = || Error::NoSuchTopic(name.into());
     Topic::check_name(name).map_err(|_| missing())?;
     Topic::decode(txn.get(&TOPICS, name_key(name)).await?.ok_or_else(missing)?)
+}
+
+/// The defaults that a topic gets in this transaction.
+async fn read_inherited(txn: &db::Transaction) -> Result<inherited::Values> {
+    Ok(decode_inherited(txn.get(&TOPICS, inherited::KEY).await?)?.values)
+}
+
+pub(crate) fn decode_inherited(row: Option<Bytes>) -> Result<Inherited> {
+    Inherited::decode(row).ok_or_else(|| Error::Unreadable("the defaults of topics".into()))
 }
 
 fn name_key(name: &str) -> String {

@@ -5,20 +5,21 @@
 //! When the settings differ from that row, it is replaced, and then every topic is updated. No restore
 //! stores that row, so restored topics keep what they had until the defaults change.
 
-use crate::catalog::{CHANGES_NOTICED, FAN_OUT, TOPICS, decode_row, encode_row, text};
+use crate::catalog::{CHANGES_NOTICED, FAN_OUT, TOPICS, decode_inherited};
 use crate::config::{ConfigKey, default_of};
+use crate::inherited::{Inherited, KEY, Values};
 use crate::{Error, Result, Topics};
-use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use handle::Pending;
-use handle::db::{self, Transaction, Version, Write};
+use handle::db::{self, Version, Write};
 use kit::settings::{Alias, Setting};
 use kit::{ClusterVersion, Context, Settings};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The key of the catalog's row.
-pub(crate) const ROW: &str = "defaults";
+/// The section of the settings, which is the service's name.
+pub(crate) const SECTION: &str = "topics";
+/// How often a node looks for an adoption that another one has not finished.
+const PERIOD: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// A setting whose key is that of a topic with underscores for dots.
@@ -65,37 +66,26 @@ pub(crate) const SETTINGS: &[Setting] = &[
     ),
 ];
 
-/// Values by the keys of topics.
-pub(crate) type Values = BTreeMap<String, String>;
-
-/// The catalog's row.
-#[derive(Debug, Default)]
-struct Row {
-    values: Values,
-    /// Whether some topics may still have earlier values.
-    is_spreading: bool,
-}
-
 /// Gives all topics the defaults that the cluster's settings have now.
 pub fn adopt<'a>(context: &'a Context, topics: &'a Topics) -> Pending<'a, Result<()>> {
     Box::pin(async move {
         let db = topics.database().essential();
         loop {
-            let stored = db.get(&TOPICS, ROW).await?;
+            let stored = db.get(&TOPICS, KEY).await?;
             let version = stored.as_ref().map_or(Version::ABSENT, |row| row.version);
-            let row = Row::decode(stored.map(|row| row.value))?;
+            let row = decode_inherited(stored.map(|row| row.value))?;
             // After the row, so that older settings never replace those that another node has adopted.
-            kit::settings::refresh(context).await?;
+            kit::cluster_settings::refresh(context).await?;
             let values = wanted(context.settings());
             let next = match (values == row.values, row.is_spreading) {
                 (true, false) => return Ok(()),
                 (true, true) => {
                     spread(topics, &values).await?;
-                    Row { values, is_spreading: false }
+                    Inherited { values, is_spreading: false }
                 }
-                (false, _) => Row { values, is_spreading: true },
+                (false, _) => Inherited { values, is_spreading: true },
             };
-            match db.compare_and_set(&TOPICS, ROW, version, Write::set(next.encode())).await {
+            match db.compare_and_set(&TOPICS, KEY, version, Write::set(next.encode())).await {
                 Ok(_) | Err(db::Error::Conflict) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -103,17 +93,18 @@ pub fn adopt<'a>(context: &'a Context, topics: &'a Topics) -> Pending<'a, Result
     })
 }
 
-/// Adopts the defaults whenever the settings change, and at a start with any.
+/// Adopts the defaults at the start, whenever the settings change, and from time to time.
 pub(crate) async fn follow(context: Context, topics: Topics) {
-    let (settings, mut adopted) = (context.settings(), Values::new());
+    let (settings, db) = (context.settings(), context.database());
     loop {
-        settings.until(|settings| wanted(settings) != adopted).await;
         let values = wanted(settings);
         match adopt_if_first(&context, &topics).await {
-            Ok(()) => adopted = values,
+            Ok(()) => {
+                db.within(PERIOD, settings.until(|settings| wanted(settings) != values)).await;
+            }
             Err(error) => {
                 tracing::debug!(%error, "the topics did not get the cluster's defaults");
-                context.database().sleep(RETRY_AFTER).await;
+                db.sleep(RETRY_AFTER).await;
             }
         }
     }
@@ -121,19 +112,14 @@ pub(crate) async fn follow(context: Context, topics: Topics) {
 
 /// The live node with the lowest number does the work, so that files that differ cannot take turns.
 /// The previous release would show the copies as keys of the topics, and not obey them.
-pub(crate) async fn adopt_if_first(context: &Context, topics: &Topics) -> Result<()> {
+async fn adopt_if_first(context: &Context, topics: &Topics) -> Result<()> {
     // A node that has just started knows the cluster's version and nodes once it has read a row.
-    topics.database().get(&TOPICS, ROW).await?;
+    topics.database().get(&TOPICS, KEY).await?;
     let first = context.nodes().await.iter().find(|node| node.alive).map(|node| node.id);
     match first == Some(context.node()) && context.cluster_version() >= ClusterVersion::V0_5 {
         true => adopt(context, topics).await,
         false => Ok(()),
     }
-}
-
-/// The defaults that a topic gets in this transaction.
-pub(crate) async fn read(txn: &Transaction) -> Result<Values> {
-    Ok(Row::decode(txn.get(&TOPICS, ROW).await?)?.values)
 }
 
 async fn spread(topics: &Topics, values: &Values) -> Result<()> {
@@ -152,34 +138,11 @@ async fn spread(topics: &Topics, values: &Values) -> Result<()> {
 }
 
 fn wanted(settings: &Settings) -> Values {
-    let settings = settings.section(crate::SERVICE.name);
+    let settings = settings.section(SECTION);
     let set = SETTINGS.iter().filter(|setting| settings.is_set(setting.key));
     set.map(|setting| (setting.key.replace('_', "."), settings.text(setting.key))).collect()
 }
 
 fn normalize(key: &str, text: &str) -> std::result::Result<String, String> {
     ConfigKey::named(key).and_then(|key| key.normalize(text)).map_err(|error| error.to_string())
-}
-
-impl Row {
-    fn encode(&self) -> Bytes {
-        encode_row(|row| {
-            row.bool(self.is_spreading);
-            for (key, value) in &self.values {
-                row.blob(key.as_bytes());
-                row.blob(value.as_bytes());
-            }
-        })
-    }
-
-    fn decode(stored: Option<Bytes>) -> Result<Row> {
-        let Some(stored) = stored else { return Ok(Row::default()) };
-        decode_row("the defaults of topics", stored, |row| {
-            let (is_spreading, mut values) = (row.bool()?, Values::new());
-            while row.left() > 0 {
-                values.insert(text(row)?, text(row)?);
-            }
-            Ok(Row { values, is_spreading })
-        })
-    }
 }

@@ -145,8 +145,8 @@ const LIMITS: &[Setting] = &[
 
 const STORAGE: &[Setting] = &[
     Setting::bytes("flush_log_bytes", 64 * KIB, 1 << 34, "32 MiB").may_differ().about(&[
-        "They are also flushed when a shard's log reaches this size. A restarted node must",
-        "replay about this much before it serves requests.",
+        "Recent writes are flushed to a table when a shard's log reaches this size. A restarted",
+        "node must replay about this much before it serves requests.",
     ]),
     Setting::number("merge_after_s", 0, 365 * 24 * 3_600, "3600").about(&[
         "Small neighboring shards are merged after they have had few requests for this many",

@@ -6,7 +6,8 @@ use base::ConnId;
 use gateway::settings::{ClusterSettings, Outcome, Parameter, Progress, Values};
 use handle::locked;
 use kit::Settings;
-use kit::settings::{self, Change, Error, Protocol};
+use kit::cluster_settings::{self, Change, Error};
+use kit::settings::Protocol;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -55,7 +56,7 @@ impl ForGateways {
         let slot = Arc::clone(&outcome);
         runtime.spawn(async move {
             // The gateway has checked the permission, and told the audit log.
-            let stored = match settings::change(&keeper.context, None, &changes).await {
+            let stored = match cluster_settings::change(&keeper.context, None, &changes).await {
                 Ok(_) => Outcome::Stored,
                 Err(Error::NotFinalized) => Outcome::NotFinalized,
                 Err(error) => failed(&first, &error),

@@ -7,7 +7,8 @@ use super::{declared, remembered, upgrade};
 use base::Bytes;
 use gateway::settings::Progress;
 use handle::db::Error;
-use kit::settings::{self, CHANGED, Origin, Stored};
+use kit::cluster_settings::{self, CHANGED};
+use kit::settings::{Origin, Stored};
 use kit::{Context, Host, Service, Settings};
 use resources::tasks::supervise;
 use runtime::Cluster;
@@ -45,7 +46,7 @@ pub struct Keeper {
     directory: PathBuf,
     applied: Mutex<Applied>,
     /// Set once the settings have said which keyspace notifications the node publishes.
-    pub(super) has_events: AtomicBool,
+    has_events: AtomicBool,
 }
 
 /// What the parts of the node were last given.
@@ -119,7 +120,7 @@ impl Keeper {
         keeper.context.at_reopening(move |_| {
             let context = context.clone();
             async move {
-                settings::announce(&context).await;
+                cluster_settings::announce(&context).await;
                 Ok(())
             }
         });
@@ -140,7 +141,7 @@ impl Keeper {
                 is_done.store(true, SeqCst);
             }
             if is_read {
-                upgrade::store_events(&self).await;
+                upgrade::store_events(&self.context, &self.node, &self.has_events).await;
             }
             sleep(if is_done.load(SeqCst) { PERIOD } else { RETRY_AFTER }).await;
         }
@@ -148,7 +149,7 @@ impl Keeper {
 
     /// Reads the stored values, and returns once all parts of this node obey them.
     pub(super) async fn read(&self) -> Result<(), Error> {
-        let read = timeout(READ_MAX, settings::refresh(&self.context)).await;
+        let read = timeout(READ_MAX, cluster_settings::refresh(&self.context)).await;
         // A service may have read newer ones, even if this reading has failed.
         self.apply().await;
         read.unwrap_or_else(|_| Err(Error::NotDone("the stored settings were not read in time".into())))

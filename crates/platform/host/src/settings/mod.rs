@@ -1,5 +1,5 @@
 //! Keeps a node's settings current, and gives them to the parts that are no services.
-//! [`kit::settings`] has the model and the store.
+//! [`kit::settings`] has the model, and [`kit::cluster_settings`] the store.
 //!
 //! | file | what it is about |
 //! | --- | --- |

@@ -12,7 +12,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use base::Bytes;
 use futures_util::future::join_all;
-use kit::settings::{self, Change, Entry, Error, PATH, Scope};
+use kit::cluster_settings::{self, Change, Error, PATH};
+use kit::settings::{self, Entry, Scope};
 use kit::{Caller, Settings};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -76,7 +77,7 @@ async fn change(
     })?;
     let check = |(name, value): (&String, _)| Change::of(keeper.context.settings(), name, value);
     let changes = asked.iter().map(check).collect::<Result<Vec<_>, _>>().map_err(refusal)?;
-    let unconfirmed = settings::change(&keeper.context, Some(&caller), &changes).await;
+    let unconfirmed = cluster_settings::change(&keeper.context, Some(&caller), &changes).await;
     Ok(Json(json!({"unconfirmed": unconfirmed.map_err(refusal)?})))
 }
 

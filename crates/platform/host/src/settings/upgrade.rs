@@ -2,24 +2,24 @@
 //! to each other, as the previous release does. Afterwards it is stored, so that it lasts.
 
 use super::declared::EVENTS;
-use super::keeper::Keeper;
-use kit::ClusterVersion;
-use kit::settings::{self, Change};
-use std::sync::atomic::Ordering::SeqCst;
+use kit::{ClusterVersion, Context};
+use kit::cluster_settings::{self, Change};
+use runtime::Cluster;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-/// Stores such a value, if the node has one. The next call tries again after a failure.
-pub async fn store_events(keeper: &Keeper) {
-    let context = &keeper.context;
-    if context.cluster_version() < ClusterVersion::V0_5 || keeper.has_events.load(SeqCst) {
+/// Stores such a value, if the node has one and the settings have not given it any (`has_events`).
+/// The next call tries again after a failure.
+pub async fn store_events(context: &Context, node: &Cluster, has_events: &AtomicBool) {
+    if context.cluster_version() < ClusterVersion::V0_5 || has_events.load(SeqCst) {
         return;
     }
-    let events = keeper.node.with_node(|node| *node.keyspace_events_mut()).await;
+    let events = node.with_node(|node| *node.keyspace_events_mut()).await;
     // A stored value may have reached the node meanwhile, and may have been replaced since.
-    let Some(events) = events.filter(|it| it.any() && !keeper.has_events.load(SeqCst)) else {
+    let Some(events) = events.filter(|it| it.any() && !has_events.load(SeqCst)) else {
         return;
     };
     let change = Change::of(context.settings(), EVENTS, &events.letters().into());
-    let stored = settings::change(context, None, &[change.expect("the letters are valid")]).await;
+    let stored = cluster_settings::change(context, None, &[change.expect("the letters are valid")]).await;
     if let Err(error) = stored {
         tracing::debug!(%error, "notify-keyspace-events was not stored");
     }

@@ -102,7 +102,7 @@ impl Alias {
     }
 
     /// Reads a client's text. An error has the bounds in the protocol's unit.
-    pub(super) fn read(&self, kind: Kind, text: &str) -> Result<Value, String> {
+    pub(crate) fn read(&self, kind: Kind, text: &str) -> Result<Value, String> {
         let number = |min, max| super::value::number(text.trim().parse().ok(), text, min, max);
         match (self.form, kind) {
             (_, Kind::Number(_, max)) if self.is_zero_unlimited && text.trim() == "0" => {

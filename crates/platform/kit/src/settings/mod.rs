@@ -1,4 +1,5 @@
-//! Settings: how one is declared, which value a node uses, and how the cluster stores a change.
+//! Settings: how one is declared, and which value a node uses. [`crate::cluster_settings`] is the
+//! cluster's store of them.
 //!
 //! ```
 //! use underpin_kit::settings::{Alias, Setting};
@@ -26,19 +27,14 @@
 //! | `alias` | its names and units in the protocols |
 //! | `value` | values, and how they are read from text and JSON |
 //! | `table` | the values that are in force on one node |
-//! | `store` | the stored values: reading them, changing them, and what a restore does with them |
 
 mod alias;
 mod declaration;
-mod store;
 mod table;
-#[cfg(test)]
-mod tests;
 mod value;
 
 pub use alias::{Alias, Protocol};
 pub use declaration::{Kind, Scope, Setting};
 pub use handle::Live;
-pub use store::{BUCKET, CHANGED, Change, Error, PATH, RESTORE, announce, change, refresh};
 pub use table::{Configured, Entry, Given, Origin, Section, Settings, Stored};
 pub use value::Value;

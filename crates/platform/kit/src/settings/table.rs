@@ -218,7 +218,7 @@ impl Settings {
     }
 
     /// Puts the values that `read` returns in force.
-    pub(super) async fn load<E>(
+    pub(crate) async fn load<E>(
         &self,
         read: impl Future<Output = Result<Stored, E>>,
     ) -> Result<(), E> {

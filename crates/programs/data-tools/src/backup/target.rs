@@ -409,7 +409,7 @@ impl<'a> Target<'a> {
             return self.write_data(database, &format!("database {database}"), rows);
         };
         // A shorter retention among them would delete data that the cluster has of its own.
-        if self.mode == Mode::Merge && name == kit::settings::BUCKET.name() {
+        if self.mode == Mode::Merge && name == kit::cluster_settings::BUCKET.name() {
             if !is_repeated {
                 say("note: a merge leaves the backup's settings out; `underpin config set` stores them");
             }

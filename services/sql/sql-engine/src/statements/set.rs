@@ -18,7 +18,7 @@ use sql_types::{Charset, Collation, Context, Error, Level, Result, Type, Value};
 struct Values {
     users: Vec<(String, (Value, Type))>,
     system: Vec<(Scope, &'static str, Value)>,
-    settings: Vec<kit::settings::Change>,
+    settings: Vec<kit::cluster_settings::Change>,
 }
 
 pub(crate) async fn assign(

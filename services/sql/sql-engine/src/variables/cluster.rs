@@ -1,7 +1,8 @@
 //! The global variables that are views of the cluster's settings, such as
 //! `binlog_expire_logs_seconds`. A setting names its variable as an [alias](kit::settings::Alias).
 
-use kit::settings::{self, Change, Protocol};
+use kit::cluster_settings::{self, Change};
+use kit::settings::{self, Protocol};
 use kit::{Caller, Context};
 use sql_types::{Error, Level, Result, Value};
 
@@ -27,7 +28,7 @@ pub fn read_only(context: &Context, name: &str) -> String {
     let other = || OF_NODE.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
     let message = format!("Variable '{name}' is a read only variable");
     match declared.or_else(other) {
-        Some(key) => format!("{message}: {}", settings::Error::NeedsRestart(key)),
+        Some(key) => format!("{message}: {}", cluster_settings::Error::NeedsRestart(key)),
         None => message,
     }
 }
@@ -65,15 +66,15 @@ pub fn check(
 
 /// Stores the changes in the cluster.
 pub async fn store(context: &Context, caller: Option<&Caller>, changes: &[Change]) -> Result<()> {
-    settings::change(context, caller, changes).await.map(drop).map_err(error)
+    cluster_settings::change(context, caller, changes).await.map(drop).map_err(error)
 }
 
-fn error(error: settings::Error) -> Error {
+fn error(error: cluster_settings::Error) -> Error {
     let code = match error {
-        settings::Error::Invalid(_) => 1231,
-        settings::Error::NeedsRestart(_) | settings::Error::NotFinalized => 1238,
-        settings::Error::Closed => 1290,
-        settings::Error::Database(_) => 1105,
+        cluster_settings::Error::Invalid(_) => 1231,
+        cluster_settings::Error::NeedsRestart(_) | cluster_settings::Error::NotFinalized => 1238,
+        cluster_settings::Error::Closed => 1290,
+        cluster_settings::Error::Database(_) => 1105,
     };
     Error::new(code, error.to_string())
 }

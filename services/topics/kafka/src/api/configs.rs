@@ -1,12 +1,15 @@
-//! Reading and changing configurations. Those of groups and of brokers have modules of their own.
+//! Reading and changing the configurations of topics, groups and brokers.
 
-use super::admin::update;
-use super::broker_configs::{self, SET_FOR_CLUSTER};
-use super::{Call, all, group_settings, in_order, repeated};
+use super::admin::{replicas, update};
+use super::membership::SESSION_TIMEOUTS_MS;
+use super::{Call, all, broker_settings, group_settings, in_order, repeated};
 use crate::errors::Refusal;
+use crate::frames::FRAME_BYTES_MAX;
 use crate::permissions::{CONFIGURE, SEE_CONFIGS};
+use crate::transactions::TIMEOUT_MS_MAX;
 use crate::wire::*;
 use futures_util::FutureExt;
+use kit::settings::{Alias, Entry, Origin, Protocol, Scope};
 use std::collections::BTreeSet;
 use topics::{
     CONFIG_KEYS, Config, ConfigKey, ConfigKind, Error, IMPORT_KEYS, REPLICAS, REPLICATION_FACTOR,
@@ -20,6 +23,8 @@ const GROUP: i8 = 32;
 
 // Where a value comes from.
 const SET_FOR_TOPIC: i8 = 1;
+const SET_FOR_CLUSTER: i8 = 3;
+const SET_FOR_BROKER: i8 = 4;
 const DEFAULT: i8 = 5;
 const SET_FOR_GROUP: i8 = 8;
 
@@ -48,7 +53,7 @@ pub async fn describe(call: &Call, request: DescribeConfigsRequest) -> DescribeC
         let mut found = match kind {
             TOPIC => topic_configs(call, &name, request.with_documentation).await,
             GROUP => group_configs(call, &name).await,
-            BROKER if is_broker(&name) => Ok(broker_configs::describe(call, &name).await),
+            BROKER if is_broker(&name) => Ok(broker_configs(call, &name).await),
             _ => Err(Refusal::invalid(OTHER_RESOURCE)),
         };
         let mut configs = found.as_mut().map(std::mem::take).unwrap_or_default();
@@ -162,7 +167,12 @@ async fn alter(
             // In Kafka, a request for one broker leaves the defaults of all alone.
             let resets_others = replaces && name.is_empty();
             let named = plain(changes, "a broker")?;
-            broker_configs::change(call, named, resets_others, validate_only).await
+            let (context, caller) = (&call.broker.context, &call.caller);
+            let changes = broker_settings::check(context, caller, named, resets_others).await?;
+            if validate_only || changes.is_empty() {
+                return Ok(());
+            }
+            broker_settings::store(context, caller, &call.broker.topics, &changes).await
         }
         _ => Err(Refusal::invalid(OTHER_RESOURCE)),
     }
@@ -233,4 +243,78 @@ async fn topic_configs(
         ..default()
     };
     Ok(shown_keys().map(describe).collect())
+}
+
+/// What tools and stream frameworks ask a broker. Without an `id`, they ask for the defaults of all.
+async fn broker_configs(call: &Call, id: &str) -> Vec<DescribedConfig> {
+    let described = |(name, value): (&str, String)| DescribedConfig {
+        name: name.into(),
+        value,
+        read_only: true,
+        source: SET_FOR_BROKER,
+        kind: STRING,
+        ..default()
+    };
+    let of_setting = |(entry, alias): (&Entry, &Alias)| {
+        Some(DescribedConfig {
+            read_only: entry.scope() == Scope::Node,
+            source: if entry.origin == Origin::Cluster { SET_FOR_CLUSTER } else { SET_FOR_BROKER },
+            ..described((alias.name, alias.show(entry.value.as_ref()?)))
+        })
+    };
+    let listeners = advertised_listeners(call, id).await.map(|it| ("advertised.listeners", it));
+    let fixed = fixed(call).await;
+    let ids = ["broker.id", "node.id"].into_iter().filter(|_| !id.is_empty());
+    let of_node = listeners.into_iter().chain(ids.map(|key| (key, id.to_owned())));
+    let mut configs = Vec::from_iter(fixed.into_iter().chain(of_node).map(described));
+    let settings = call.broker.context.settings().all();
+    configs.extend(broker_settings::aliased(&settings).filter_map(of_setting));
+    configs.sort_by(|one, other| one.name.cmp(&other.name));
+    configs
+}
+
+/// The keys of a broker that cannot be changed.
+async fn fixed(call: &Call) -> Vec<(&'static str, String)> {
+    let (settings, defaults) = (call.broker.context.settings(), Config::default());
+    let of_topics = |key| defaults.get(key).to_owned();
+    let replicas = replicas(call).await.to_string();
+    let hours = |in_ms| {
+        let (entry, alias) = settings.aliased(Protocol::Kafka, in_ms)?;
+        let ms: i64 = alias.show(entry.value.as_ref()?).parse().ok()?;
+        Some(if ms < 0 { ms } else { ms / 3_600_000 }.to_string())
+    };
+    let in_hours = [("log.retention.hours", "log.retention.ms"), ("log.roll.hours", "log.roll.ms")];
+    let configs = [
+        ("default.replication.factor", replicas.clone()),
+        ("delete.topic.enable", "true".into()),
+        ("group.coordinator.rebalance.protocols", "classic,consumer,share".into()),
+        ("group.max.session.timeout.ms", SESSION_TIMEOUTS_MS.end().to_string()),
+        ("group.min.session.timeout.ms", SESSION_TIMEOUTS_MS.start().to_string()),
+        ("log.cleaner.enable", "true".into()),
+        ("log.cleaner.max.compaction.lag.ms", of_topics("max.compaction.lag.ms")),
+        ("log.cleaner.min.cleanable.ratio", of_topics("min.cleanable.dirty.ratio")),
+        ("log.cleaner.min.compaction.lag.ms", of_topics("min.compaction.lag.ms")),
+        ("log.cleanup.policy", of_topics("cleanup.policy")),
+        ("log.dirs", "segments".into()),
+        ("log.message.timestamp.type", of_topics("message.timestamp.type")),
+        ("min.insync.replicas", of_topics("min.insync.replicas")),
+        ("offsets.topic.replication.factor", replicas.clone()),
+        ("process.roles", "broker,controller".into()),
+        ("socket.request.max.bytes", FRAME_BYTES_MAX.to_string()),
+        ("transaction.max.timeout.ms", TIMEOUT_MS_MAX.to_string()),
+        ("transaction.state.log.replication.factor", replicas),
+        ("unclean.leader.election.enable", "false".into()),
+    ];
+    let in_hours = in_hours.into_iter().filter_map(|(name, in_ms)| Some((name, hours(in_ms)?)));
+    configs.into_iter().chain(in_hours).collect()
+}
+
+/// The addresses that Metadata gives for a broker, without and with TLS.
+async fn advertised_listeners(call: &Call, id: &str) -> Option<String> {
+    let nodes = call.broker.context.nodes().await;
+    let node = nodes.iter().find(|node| id.parse() == Ok(node.id))?;
+    let both = [("PLAINTEXT", &node.listeners), ("SSL", &node.tls_listeners)].into_iter();
+    let urls =
+        both.filter_map(|(name, of)| Some(format!("{name}://{}", of.get(crate::LISTENER.name)?)));
+    Some(Vec::from_iter(urls).join(","))
 }

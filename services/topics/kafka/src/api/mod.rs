@@ -2,7 +2,7 @@
 
 mod acls;
 mod admin;
-pub mod broker_configs;
+mod broker_settings;
 mod cluster;
 mod commits;
 mod configs;

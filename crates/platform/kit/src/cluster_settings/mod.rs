@@ -1,4 +1,5 @@
-//! The values that the cluster stores.
+//! The values of [settings](crate::settings) that the cluster stores: reading them, changing them,
+//! and what a restore does with them.
 //!
 //! ```text
 //! NAME                   in `_settings`; backups, archives and standbys carry it
@@ -9,10 +10,10 @@
 //! second has been restored. The node that changes a value has all others read it at once. Each node
 //! also reads the rows from time to time, for what it has missed and for what a restore has written.
 
-use super::alias::Alias;
-use super::declaration::Scope;
-use super::table::{Entry, Settings, Stored};
-use super::value::Value;
+#[cfg(test)]
+mod tests;
+
+use crate::settings::{Alias, Entry, Scope, Settings, Stored, Value};
 use crate::cli::spelling::nearest;
 use crate::restore::{Mixed, Role, Rule};
 use crate::{AuditEntry, Caller, Context};

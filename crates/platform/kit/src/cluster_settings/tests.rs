@@ -1,5 +1,6 @@
 use super::*;
-use crate::{Context, Service, testing};
+use crate::settings::{Given, Origin, Protocol, Setting};
+use crate::{Service, testing};
 use serde_json::json;
 
 const SETTINGS: &[Setting] = &[
