@@ -1,6 +1,6 @@
 //! A model of the slots in `docs/design/sql-transactions.md`. It lets several batches be written at
 //! once, because a manager must take over the slots that release 0.2 wrote in that way. The journal,
-//! which writes one at a time, is a special case.
+//! whose batches land in order, is a special case.
 //!
 //! It describes the design and does not run the shipped code. A step of the model is one request.
 //! A writer or a replaced manager may never act again, which is its death, or act at any later
