@@ -4,7 +4,7 @@
 use crate::blob::{BlobId, Extent, Redundancy};
 use crate::catalog::{self, BATCH, BlobInfo, CHUNKS, REFERENCED, Row, UNREFERENCED, key};
 use crate::placement::Node;
-use crate::writer::{self, Target};
+use crate::writer::target::{self, Target};
 use crate::{Error, Reader, Store};
 use bytes::Bytes;
 use handle::Pending;
@@ -68,7 +68,7 @@ impl Store {
         Box::pin(async move {
             self.activate();
             self.write_marker().await?;
-            let nodes = writer::candidates(self).await;
+            let nodes = target::candidates(self).await;
             let Some(row) = self.place_import(info, &nodes).await? else { return Ok(()) };
             let (size, end) =
                 (row.redundancy.chunk_bytes(), offset.saturating_add(piece.len() as u64));
@@ -104,7 +104,7 @@ impl Store {
             }
             let members = nodes.iter().filter(|node| row.nodes.contains(&Some(node.member.id)));
             if members.count() < row.redundancy.quorum(nodes.len()) {
-                writer::place(nodes, &mut row, self.0.db.random())?;
+                target::place(nodes, &mut row, self.0.db.random())?;
                 row.moving = None;
                 txn.set(&CHUNKS, key, row.encode());
             }

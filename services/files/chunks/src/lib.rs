@@ -21,8 +21,7 @@
 //! | --- | --- |
 //! | `blob` | IDs, redundancy, and the geometry of chunks and fragments |
 //! | `catalog` | the rows, and the transactions that count references |
-//! | `writer`, `reader`, `erasure` | the paths of the bytes |
-//! | `spares` | records the rows of new blobs, a few ahead of the uploads |
+//! | `writer`, `reader`, `erasure` | the paths of the bytes, and the rows that precede uploads |
 //! | `transfer` | how a fragment gets from its node to a reader, and who verifies it |
 //! | `placement` | chooses nodes by zone and free space |
 //! | `locations` | which nodes store a range of bytes |
@@ -55,7 +54,6 @@ mod reader;
 mod rebalance;
 mod repair;
 mod safety;
-mod spares;
 mod standby;
 mod store;
 pub mod testing;

@@ -8,7 +8,7 @@ use crate::generation::{self, Generations};
 use crate::label;
 use crate::message::{DiskStatus, Health, NodeStatus, Request, Response};
 use crate::placement::{Node, membership, situation};
-use crate::spares::Spares;
+use crate::writer::spares::Spares;
 use crate::{Error, Reader, Writer, locked, maintenance, repair, transfer};
 use bytes::Bytes;
 use futures_util::future::join_all;

@@ -6,20 +6,34 @@
 //! leaves a tombstone, by which a background task and the next creation of the bucket find such
 //! objects.
 
+use super::lookup::{Intent, Prefetched};
 use super::quota::{self, OnDeletion, Tally};
 use super::rows::Row;
 use super::{Bucket, FILES, Namespace, Versioning, Versions, bucket_key, head_key, tombstone_key};
 use crate::error::{Code, Error, Result, ensure};
 use handle::db::{Range, Transaction};
+use std::sync::Arc;
 
 /// How long a tombstone stays at least, which is far longer than a transaction may take.
 const TOMBSTONE_MS: u64 = 3_600_000;
 
+/// A bucket, and what was read beside it.
+pub struct Lookup {
+    pub bucket: Option<Bucket>,
+    pub prefetched: Option<Arc<Prefetched>>,
+}
+
 impl Namespace {
     /// A bucket, with every change that was acknowledged before this call.
     pub async fn bucket(&self, name: &str) -> Result<Option<Bucket>> {
-        let found = self.bucket_reads.get(&self.db, &bucket_key(name)).await?;
-        Ok(found.map(|found| Bucket::decode(found.value)).transpose()?)
+        Ok(self.reader.bucket(&self.db, name).await?.map(Bucket::decode).transpose()?)
+    }
+
+    /// The same, and it reads the head of a key in the same round trip.
+    pub async fn look_up(&self, name: &str, key: &str, intent: Intent) -> Result<Lookup> {
+        let (row, prefetched) = self.reader.bucket_and_head(&self.db, name, key, intent).await?;
+        let bucket = row.map(Bucket::decode).transpose()?;
+        Ok(Lookup { bucket, prefetched: Some(Arc::new(prefetched)) })
     }
 
     /// All buckets, by name.
@@ -128,6 +142,11 @@ impl Namespace {
         };
         while self.db.essential().transact(undo_one).await? {}
         Ok(())
+    }
+
+    /// Call this last in a transaction. Returns whether its commit proves that `bucket` exists.
+    pub(super) fn fence(&self, txn: &Transaction, bucket: &Bucket) -> bool {
+        self.prefetched.as_ref().is_some_and(|it| it.fence(txn, &bucket.name, self.db.now()))
     }
 
     /// Call this after a write without a fence that may have created `key`. It undoes the write if

@@ -4,7 +4,7 @@
 //! request takes locks and further round trips. The answer here may be outdated, so it chooses only
 //! between two ways that are both correct.
 
-use super::{FILES, bucket_key};
+use super::keys::{FILES, bucket_key};
 use base::KeyRange;
 use handle::db::{Database, Range};
 use handle::locked;

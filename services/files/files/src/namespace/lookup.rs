@@ -5,14 +5,13 @@
 //! been deleted. The writer then need not [look afterwards](super::buckets). If an assumption is
 //! wrong, the transaction runs again, reads the head, and has no fence.
 
-use super::rows::Row;
-use super::{Bucket, FILES, Head, Namespace, Object, bucket_key, head_key, tombstone_key};
-use crate::error::Result;
+use super::first_shard::FirstShard;
+use super::keys::{FILES, bucket_key, head_key, tombstone_key};
+use super::shared_reads::SharedReads;
 use base::KeyRange;
 use bytes::Bytes;
 use futures_util::future::join;
-use handle::db::{Transaction, Versioned};
-use std::sync::Arc;
+use handle::db::{Database, Error, Transaction, Versioned};
 use std::time::Duration;
 
 /// An older fence could miss a tombstone that has come and expired again.
@@ -25,11 +24,11 @@ pub enum Intent {
     Write,
 }
 
-/// A bucket, and what was read beside it.
+/// Reads the rows that the requests of one node begin with.
 #[derive(Default)]
-pub struct Lookup {
-    pub bucket: Option<Bucket>,
-    pub prefetched: Option<Arc<Prefetched>>,
+pub struct Reader {
+    shared: SharedReads,
+    first_shard: FirstShard,
 }
 
 /// The rows for one key, as they were at some time since its request arrived.
@@ -52,45 +51,61 @@ struct Found {
     row: Option<Versioned>,
 }
 
-impl Namespace {
-    /// Reads a bucket and the head of a key in it.
-    pub async fn look_up(&self, name: &str, key: &str, intent: Intent) -> Result<Lookup> {
-        let (bucket, head) = (bucket_key(name), head_key(name, key));
+impl Reader {
+    /// A bucket's row, with every change that was acknowledged before this call.
+    pub async fn bucket(&self, db: &Database, name: &str) -> Result<Option<Bytes>, Error> {
+        Ok(self.shared.get(db, &bucket_key(name)).await?.map(|row| row.value))
+    }
+
+    /// The same, and the head of a key in that bucket.
+    pub async fn bucket_and_head(
+        &self,
+        db: &Database,
+        name: &str,
+        key: &str,
+        intent: Intent,
+    ) -> Result<(Option<Bytes>, Prefetched), Error> {
+        let head = head_key(name, key);
         // The buckets' rows and their tombstones come before all heads.
-        let Some(shard) = self.first_shard.keys(&self.db).filter(|keys| keys.contains(&head))
-        else {
-            let (bucket, row) = join(self.bucket(name), self.db.get(&FILES, &head)).await;
-            let prefetched = Prefetched { head: Found { key: head, row: row? }, fence: None };
-            return Ok(Lookup { bucket: bucket?, prefetched: Some(Arc::new(prefetched)) });
+        let Some(shard) = self.first_shard.keys(db).filter(|keys| keys.contains(&head)) else {
+            let (bucket, row) = join(self.bucket(db, name), db.get(&FILES, &head)).await;
+            return Ok((bucket?, Prefetched { head: Found { key: head, row: row? }, fence: None }));
         };
-        let mut keys = vec![head, bucket];
+        let mut keys = vec![head, bucket_key(name)];
         keys.extend((intent == Intent::Write).then(|| tombstone_key(name)));
-        let until = self.db.now() + FENCE_LASTS;
-        let rows = self.db.get_many(&FILES, &keys).await?;
+        let until = db.now() + FENCE_LASTS;
+        let rows = db.get_many(&FILES, &keys).await?;
         let mut found = keys.into_iter().zip(rows).map(|(key, row)| Found { key, row });
-        let [Some(head), Some(row), tombstone] = [found.next(), found.next(), found.next()] else {
+        let [Some(head), Some(bucket), tombstone] = [found.next(), found.next(), found.next()]
+        else {
             unreachable!("each key has an answer");
         };
-        let Some(stored) = &row.row else { return Ok(Lookup::default()) };
-        let bucket = Some(Bucket::decode(stored.value.clone())?);
-        let fence = tombstone.map(|tombstone| Fence { bucket: row, tombstone, shard, until });
-        Ok(Lookup { bucket, prefetched: Some(Arc::new(Prefetched { head, fence })) })
+        let (row, tombstone) = (bucket.value(), tombstone.filter(|_| bucket.row.is_some()));
+        let fence = tombstone.map(|tombstone| Fence { bucket, tombstone, shard, until });
+        Ok((row, Prefetched { head, fence }))
+    }
+}
+
+impl Prefetched {
+    /// Whether it has the head of this key.
+    pub fn is_of(&self, bucket: &str, key: &str) -> bool {
+        self.head.key == head_key(bucket, key)
     }
 
-    /// Saves a transaction the read of the head, if this request has prefetched one.
-    pub(super) fn assume_head(&self, txn: &Transaction) {
-        if let Some(prefetched) = &self.prefetched {
-            prefetched.head.assume(txn);
-        }
+    /// The head's row, if the key has one.
+    pub fn head(&self) -> Option<Bytes> {
+        self.head.value()
     }
 
-    /// Call this last in a transaction. Returns whether its commit proves that `bucket` exists.
-    pub(super) fn fence(&self, txn: &Transaction, bucket: &Bucket) -> bool {
-        let fence = self.prefetched.as_ref().and_then(|it| it.fence.as_ref());
-        let is_valid = |fence: &&Fence| {
-            self.db.now() < fence.until && fence.bucket.key == bucket_key(&bucket.name)
-        };
-        let Some(fence) = fence.filter(is_valid) else { return false };
+    /// Saves a transaction the read of the head.
+    pub fn assume_head(&self, txn: &Transaction) {
+        self.head.assume(txn);
+    }
+
+    /// Call this last in a transaction. Returns whether its commit proves that the bucket exists.
+    pub fn fence(&self, txn: &Transaction, bucket: &str, now: Duration) -> bool {
+        let is_valid = |fence: &&Fence| now < fence.until && fence.bucket.key == bucket_key(bucket);
+        let Some(fence) = self.fence.as_ref().filter(is_valid) else { return false };
         // A commit across shards locks its conditions, and a commit in one shard waits for every
         // lock on its own. The two kinds have different rows, so that small uploads never wait for
         // large ones.
@@ -101,20 +116,11 @@ impl Namespace {
     }
 }
 
-impl Prefetched {
-    /// Whether it has the head of this key.
-    pub fn is_of(&self, bucket: &str, key: &str) -> bool {
-        self.head.key == head_key(bucket, key)
-    }
-
-    /// The latest version, which may be a delete marker.
-    pub fn latest(&self) -> Result<Option<Object>> {
-        let head = self.head.row.as_ref().map(|row| Head::decode(row.value.clone()));
-        Ok(head.transpose()?.map(|head| head.latest))
-    }
-}
-
 impl Found {
+    fn value(&self) -> Option<Bytes> {
+        self.row.as_ref().map(|row| row.value.clone())
+    }
+
     fn assume(&self, txn: &Transaction) -> bool {
         txn.assume(&FILES, &self.key, self.row.clone())
     }

@@ -20,6 +20,7 @@ mod buckets;
 pub mod count;
 pub mod events;
 mod first_shard;
+mod keys;
 pub mod listing;
 pub mod lock;
 pub mod lookup;
@@ -34,15 +35,15 @@ mod tests;
 mod versions;
 
 use crate::error::Result;
-use bytes::Bytes;
+pub use buckets::Lookup;
 use chunks::{Redundancy, Store};
-use handle::db::{self, Database};
+use handle::db::Database;
+pub use keys::{FILES, head_key};
+use keys::{bucket_key, history_prefix, part_key, parts_prefix};
+use keys::{tombstone_key, upload_key, version_key};
 pub use rows::{Bucket, Content, Head, Object, Part, Upload, VersionId, Versioning};
 use std::sync::Arc;
 pub use versions::Versions;
-
-/// The system bucket of buckets and objects.
-pub const FILES: db::Bucket = db::Bucket::system("_files");
 
 /// All buckets and objects. It checks no permissions, and is cheap to clone.
 #[derive(Clone)]
@@ -54,8 +55,7 @@ pub struct Namespace {
     pub events: events::Events,
     /// What the request that uses this clone has [looked up](Namespace::look_up).
     pub prefetched: Option<Arc<lookup::Prefetched>>,
-    bucket_reads: Arc<shared_reads::SharedReads>,
-    first_shard: Arc<first_shard::FirstShard>,
+    reader: Arc<lookup::Reader>,
 }
 
 impl Namespace {
@@ -65,8 +65,7 @@ impl Namespace {
         redundancy: Redundancy,
         events: events::Events,
     ) -> Namespace {
-        let (bucket_reads, first_shard) = Default::default();
-        Namespace { db, chunks, redundancy, events, prefetched: None, bucket_reads, first_shard }
+        Namespace { db, chunks, redundancy, events, prefetched: None, reader: Arc::default() }
     }
 
     /// The same namespace for deletions, which a full disk must not refuse.
@@ -83,36 +82,4 @@ impl Namespace {
     pub fn redundancy_of(&self, bucket: &Bucket) -> Redundancy {
         bucket.redundancy.unwrap_or(self.redundancy)
     }
-}
-
-fn bucket_key(bucket: &str) -> Bytes {
-    format!("b{bucket}").into()
-}
-
-fn tombstone_key(bucket: &str) -> Bytes {
-    format!("d{bucket}").into()
-}
-
-pub fn head_key(bucket: &str, key: &str) -> Bytes {
-    format!("o{bucket}\0{key}").into()
-}
-
-fn history_prefix(bucket: &str, key: &str) -> Bytes {
-    format!("v{bucket}\0{key}\0").into()
-}
-
-fn version_key(bucket: &str, key: &str, sequence: u64) -> Bytes {
-    [&history_prefix(bucket, key)[..], &(!sequence).to_be_bytes()].concat().into()
-}
-
-fn upload_key(bucket: &str, key: &str, upload: &str) -> Bytes {
-    format!("u{bucket}\0{key}\0{upload}").into()
-}
-
-fn parts_prefix(upload: &str) -> Bytes {
-    format!("p{upload}").into()
-}
-
-fn part_key(upload: &str, number: u16) -> Bytes {
-    [&parts_prefix(upload)[..], &number.to_be_bytes()].concat().into()
 }

@@ -3,8 +3,9 @@
 use super::acl::Acl;
 use super::events::Change;
 use super::lock::Bypass;
+use super::lookup::Prefetched;
 use super::quota::Tally;
-use super::rows::{Attributes, Pairs};
+use super::rows::{Attributes, Head, Pairs, Row};
 use super::{Bucket, Content, FILES, Namespace, Object, VersionId, Versions, head_key};
 use crate::error::{Code, Error, Result, ensure};
 use bytes::Bytes;
@@ -369,6 +370,17 @@ impl Namespace {
         };
         self.transact_in(target.bucket, amend).await
     }
+
+    fn assume_head(&self, txn: &Transaction) {
+        if let Some(prefetched) = &self.prefetched {
+            prefetched.assume_head(txn);
+        }
+    }
+}
+
+/// The latest version of a key that was looked up. It may be a delete marker.
+pub fn latest(prefetched: &Prefetched) -> Result<Option<Object>> {
+    Ok(prefetched.head().map(Head::decode).transpose()?.map(|head| head.latest))
 }
 
 fn overwrites_moved(from: &str, to: &str) -> Error {

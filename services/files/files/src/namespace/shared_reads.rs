@@ -4,7 +4,7 @@
 //! acknowledged before the request arrived. It joins the next one, which is sent as soon as fewer
 //! than [`IN_FLIGHT_MAX`] are under way.
 
-use super::FILES;
+use super::keys::FILES;
 use bytes::Bytes;
 use handle::db::{Database, Error, Versioned};
 use handle::locked;

@@ -9,9 +9,11 @@ use crate::error::Code;
 use crate::namespace::quota::OnDeletion;
 use crate::rules::lifecycle;
 use base::Random;
+use bytes::Bytes;
 use chunks::testing::MemoryCluster;
 use chunks::{BlobInfo, Extent};
 use futures_util::FutureExt;
+use handle::db;
 use std::time::Duration;
 
 fn deletion(target: Source) -> Deletion {

@@ -40,7 +40,7 @@ mod summary;
 mod tags;
 pub mod time;
 #[cfg(test)]
-mod trips;
+mod trip_tests;
 mod unset;
 mod uploads;
 mod visit;

@@ -10,9 +10,9 @@ use super::{Api, reads};
 use crate::error::{Code, Error, Result, ensure};
 use crate::namespace::acl::Acl;
 use crate::namespace::events::{Creation, Origin};
-use crate::namespace::lookup::{Intent, Lookup, Prefetched};
-use crate::namespace::objects::Source;
-use crate::namespace::{Bucket, Namespace, Object, Versioning};
+use crate::namespace::lookup::{Intent, Prefetched};
+use crate::namespace::objects::{self, Source};
+use crate::namespace::{Bucket, Lookup, Namespace, Object, Versioning};
 use crate::rules::facts::{Details, Facts, Sent};
 use crate::rules::grantees;
 use crate::rules::policy::{Effect, Policy};
@@ -184,7 +184,7 @@ impl Visit<'_> {
         let source = self.source(key, details.version);
         let found = match (&source, &self.prefetched) {
             (Ok(Source { version: None, .. }), Some(it)) if it.is_of(&self.name, key) => {
-                it.latest()?
+                objects::latest(it)?
             }
             (Ok(source), _) => self.api.namespace.find(*source).await?,
             (Err(_), _) => None,

@@ -7,12 +7,12 @@ use super::shared::{bucket_name, expect, settings_of, version_of};
 use crate::error::{Code, Error, Result};
 use crate::namespace::listing::Query;
 use crate::namespace::lock::Bypass;
-use crate::namespace::lookup::{Intent, Lookup};
+use crate::namespace::lookup::Intent;
 use crate::namespace::multipart::{Completion, UploadName};
-use crate::namespace::objects::{Condition, Deletion, Source};
+use crate::namespace::objects::{self, Condition, Deletion, Source};
 use crate::namespace::quota::OnDeletion;
 use crate::namespace::rows::Attributes;
-use crate::namespace::{self, Bucket, Namespace, Object, Part, Upload, VersionId};
+use crate::namespace::{self, Bucket, Lookup, Namespace, Object, Part, Upload, VersionId};
 use chunks::Written;
 use futures_util::future::{BoxFuture, join};
 use kit::hex;
@@ -313,7 +313,7 @@ impl Client {
         let found = match place {
             (key, None) if self.draw(2) == 0 => {
                 let lookup = self.namespace.look_up(&self.bucket.name, KEYS[key], Intent::Read);
-                lookup.await?.prefetched.ok_or_else(Bucket::missing)?.latest()?
+                objects::latest(&lookup.await?.prefetched.unwrap())?
             }
             _ => self.namespace.find(self.source(place)).await?,
         };

@@ -9,11 +9,11 @@
 //! filled up or began to drain. The collector then deletes their rows, as it does when their node
 //! stops or dies. Only an upload makes a node record more, so an idle cluster writes nothing.
 
+use super::target::{self, Target};
 use crate::blob::{BlobId, Redundancy};
 use crate::catalog::{self, CHUNKS, Row};
 use crate::placement::{self, Node, membership};
 use crate::store::Store;
-use crate::writer::{self, Target};
 use crate::{Error, locked};
 use handle::db::Transaction;
 use std::collections::{BTreeMap, VecDeque};
@@ -47,7 +47,7 @@ struct Spare {
 
 /// A blob for an upload: a spare if there is one, or else one that is recorded now.
 pub async fn take(store: &Store, redundancy: Redundancy) -> Result<Target, Error> {
-    discard_outdated(store, &writer::candidates(store).await);
+    discard_outdated(store, &target::candidates(store).await);
     let (spare, wanted) = {
         let mut stocks = locked(&store.0.spares.0);
         let stock = stocks.entry(redundancy).or_default();
@@ -109,11 +109,11 @@ async fn record(store: &Store, redundancy: Redundancy, count: usize) -> Result<V
     loop {
         // Adjacent keys lie in one shard, so that the write is one log entry.
         let BlobId(first) = store.new_id().await?;
-        let nodes = writer::candidates(store).await;
+        let nodes = target::candidates(store).await;
         let (recorded_at, choices) = (db.now(), placement::choices(&nodes));
         let place = |offset: usize| {
             let (id, mut row) = (BlobId(first + offset as u128), Row::new(redundancy, 0));
-            writer::place(&nodes, &mut row, db.random())?;
+            target::place(&nodes, &mut row, db.random())?;
             Ok(Spare { target: Target::new(store, id, row, nodes.len()), recorded_at, choices })
         };
         let spares = (0..count).map(place).collect::<Result<Vec<_>, Error>>()?;
