@@ -28,7 +28,7 @@ const REPLICAS_MAX: usize = 100;
 
 /// Starts this node's keeper, which works while the transaction manager runs here.
 pub fn start(engine: &Arc<Engine>) {
-    if engine.context.settings().numbers.contains_key(SERVES_BACKUP) {
+    if engine.context.settings().is_set(SERVES_BACKUP) {
         return;
     }
     let (own, inbox) = (Arc::clone(engine), Inbox::open(&engine.context));
@@ -63,7 +63,8 @@ impl Keeper {
     async fn run(mut self) {
         loop {
             self.engine.store.database().sleep(PERIOD).await;
-            if !self.engine.store.is_manager() {
+            // Until the stored settings are read, a file's limit may be lower than the cluster's.
+            if !self.engine.store.is_manager() || !self.engine.context.settings().are_read() {
                 self.metrics.set(None);
             } else if let Err(error) = self.round().await {
                 tracing::debug!(%error, "the binlog is looked at later");
