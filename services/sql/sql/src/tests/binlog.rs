@@ -15,8 +15,8 @@ const LIMIT: u64 = 100_000;
 const MINUTE: Duration = Duration::from_secs(60);
 
 fn engine(cluster: &Cluster, node: u64, limit: u64) -> Arc<Engine> {
-    let mut settings = kit::testing::settings(&crate::SERVICE);
-    settings.numbers.insert(BINLOG_BYTES_MAX, limit);
+    let limit = limit.to_string();
+    let settings = kit::testing::settings_with(&crate::SERVICE, &[(BINLOG_BYTES_MAX, &limit)]);
     let context = cluster.context_with(&crate::SERVICE, node, settings);
     let engine = Engine::start(&context, Store::start(&context), &sql_admin::Admin);
     sql_admin::replication::binlog::start(&engine);
