@@ -56,7 +56,7 @@ pub(crate) async fn show(
     Ok(json_response(&json!({
         "administrator": user.is_administrator(),
         "state": site.state().name(),
-        "metrics_need_login": site.metrics_need_login,
+        "metrics_need_login": site.metrics_need_login.get(),
         "commands": Vec::from_iter(verdicts),
         "rules": Vec::from_iter(String::from_utf8_lossy(&text).split(' ').filter(|it| !it.is_empty())),
     })))

@@ -52,7 +52,8 @@ async fn list(
         }
         Err(error) => return failure(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     };
-    let Ok(group) = Group::restore(&row, broker.db.now(), broker.options.session_timeout) else {
+    let Ok(group) = Group::restore(&row, broker.db.now(), broker.options.get().session_timeout)
+    else {
         let why = format!("the members of the group {name:?} cannot be read");
         return failure(StatusCode::INTERNAL_SERVER_ERROR, why);
     };

@@ -152,7 +152,9 @@ impl Keeper {
         let read = timeout(READ_MAX, cluster_settings::refresh(&self.context)).await;
         // A service may have read newer ones, even if this reading has failed.
         self.apply().await;
-        read.unwrap_or_else(|_| Err(Error::NotDone("the stored settings were not read in time".into())))
+        read.unwrap_or_else(|_| {
+            Err(Error::NotDone("the stored settings were not read in time".into()))
+        })
     }
 
     async fn apply(&self) {

@@ -2,8 +2,8 @@
 //! to each other, as the previous release does. Afterwards it is stored, so that it lasts.
 
 use super::declared::EVENTS;
-use kit::{ClusterVersion, Context};
 use kit::cluster_settings::{self, Change};
+use kit::{ClusterVersion, Context};
 use runtime::Cluster;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
@@ -19,7 +19,8 @@ pub async fn store_events(context: &Context, node: &Cluster, has_events: &Atomic
         return;
     };
     let change = Change::of(context.settings(), EVENTS, &events.letters().into());
-    let stored = cluster_settings::change(context, None, &[change.expect("the letters are valid")]).await;
+    let stored =
+        cluster_settings::change(context, None, &[change.expect("the letters are valid")]).await;
     if let Err(error) = stored {
         tracing::debug!(%error, "notify-keyspace-events was not stored");
     }

@@ -13,9 +13,9 @@
 #[cfg(test)]
 mod tests;
 
-use crate::settings::{Alias, Entry, Scope, Settings, Stored, Value};
 use crate::cli::spelling::nearest;
 use crate::restore::{Mixed, Role, Rule};
+use crate::settings::{Alias, Entry, Scope, Settings, Stored, Value};
 use crate::{AuditEntry, Caller, Context};
 use base::Bytes;
 use futures_util::future::{join_all, try_join};

@@ -12,11 +12,10 @@ pub(super) const SILENT: &str = "the node does not answer; try again";
 pub(super) async fn ask(site: &Site, list: Ask) -> Result<Vec<Answer>, String> {
     let call = Call::Leaderless(Box::new(list));
     match site.nodes[0].call(call, Consistency::Strong, ANSWER_MAX).await {
-        Ok(Reply::Kv(Outcome::Answers(answers)))
-            if let Some(Answer::List(all)) = answers.first() =>
-        {
-            Ok(all.clone())
-        }
+        Ok(Reply::Kv(Outcome::Answers(answers))) => match answers.into_iter().next() {
+            Some(Answer::List(all)) => Ok(all),
+            _ => Err(SILENT.into()),
+        },
         _ => Err(SILENT.into()),
     }
 }

@@ -236,7 +236,10 @@ pub fn rows(backup: &Backup, bucket: &str) -> Option<Rows> {
 }
 
 fn rules(services: &[Service]) -> impl Iterator<Item = &'static Rule> {
-    services.iter().flat_map(|service| service.restore).chain([&ELECTIONS, &kit::cluster_settings::RESTORE])
+    services
+        .iter()
+        .flat_map(|service| service.restore)
+        .chain([&ELECTIONS, &kit::cluster_settings::RESTORE])
 }
 
 fn as_whole(rule: &'static Rule) -> Option<&'static Whole> {

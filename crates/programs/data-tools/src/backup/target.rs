@@ -411,7 +411,9 @@ impl<'a> Target<'a> {
         // A shorter retention among them would delete data that the cluster has of its own.
         if self.mode == Mode::Merge && name == kit::cluster_settings::BUCKET.name() {
             if !is_repeated {
-                say("note: a merge leaves the backup's settings out; `underpin config set` stores them");
+                say(
+                    "note: a merge leaves the backup's settings out; `underpin config set` stores them",
+                );
             }
             return Ok(());
         }

@@ -72,4 +72,3 @@ fn refusal(error: cluster_settings::Error) -> Refusal {
     };
     Refusal::new(code, error)
 }
-

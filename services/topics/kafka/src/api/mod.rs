@@ -3,7 +3,7 @@
 mod acls;
 mod admin;
 mod broker_settings;
-mod cluster;
+pub mod cluster;
 mod commits;
 mod configs;
 mod credentials;

@@ -4,7 +4,7 @@
 use super::Call;
 use super::acls::{check_count, is_new};
 use crate::errors::Refusal;
-use crate::permissions::{self, CLUSTER, SEE_QUOTAS};
+use crate::permissions::{CLUSTER, SEE_QUOTAS};
 use crate::wire::*;
 use kit::{UserChange, UserError};
 

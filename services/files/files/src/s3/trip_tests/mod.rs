@@ -50,7 +50,12 @@ impl Node {
         let [namespace, nearby] =
             [context.database().clone(), Database::new(world, Arc::new(memory))].map(|db| {
                 let events = Events::new(&db, &Default::default());
-                Namespace::new(db, store.clone(), "3".parse::<chunks::Redundancy>().unwrap().into(), events)
+                Namespace::new(
+                    db,
+                    store.clone(),
+                    "3".parse::<chunks::Redundancy>().unwrap().into(),
+                    events,
+                )
             });
         let metrics = Metrics::start(&context, &store);
         let front = Front::new(Api { context, namespace: namespace.clone(), metrics });
