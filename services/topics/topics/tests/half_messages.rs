@@ -112,7 +112,7 @@ async fn world(dbs: Vec<Database>, orders: Orders) -> std::result::Result<(), St
         let alone = Network::default().join(Node { id: 1, alive: true, ..Node::default() }, db);
         let (checker, policy) =
             (Arc::new(shop.clone()), CheckPolicy { interval_ms: 200, checks_max: 3 });
-        db.spawn(Held::new(&shop.topics).run(Peers::new(alone, "held"), checker, policy));
+        db.spawn(Held::new(&shop.topics).run(Peers::new(alone, "held"), checker, policy.into()));
     }
     let first = &shops[0];
     let create = || -> BoxFuture<_> {

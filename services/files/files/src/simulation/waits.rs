@@ -54,7 +54,8 @@ fn start(context: Context, stores: &MemoryCluster) -> Front {
     stores.start(&db, node, MemoryDisk::default());
     let (chunks, events) = (stores.store(node), Events::new(&db, context.metrics()));
     let metrics = Metrics::start(&context, &chunks);
-    let namespace = Namespace { db, chunks, redundancy: "3".parse().unwrap(), events };
+    let redundancy: chunks::Redundancy = "3".parse().unwrap();
+    let namespace = Namespace::new(db, chunks, redundancy.into(), events);
     Front::new(Api { context, namespace, metrics })
 }
 

@@ -72,7 +72,7 @@ pub fn start(db: &Database, network: &Network, node: u64, metrics: &Registry) ->
     let store = Store::new(db.clone(), Some(peers.clone()), options, metrics);
     let delivery = Delivery::start(&store, &peers, metrics);
     let policy = CheckPolicy { interval_ms: 1_000, checks_max: 1 };
-    db.spawn(Held::new(delivery.topics()).run(peers, Arc::new(NoProducers), policy));
+    db.spawn(Held::new(delivery.topics()).run(peers, Arc::new(NoProducers), policy.into()));
     Client { store, delivery }
 }
 

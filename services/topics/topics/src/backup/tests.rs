@@ -75,7 +75,7 @@ impl Node {
         self.runtime.block_on(async {
             let peers = kit::testing::context(&SERVICE, db.clone()).peers();
             let policy = CheckPolicy { interval_ms: 1_000, checks_max: 1 };
-            db.spawn(held.clone().run(peers, Arc::new(NoProducers), policy));
+            db.spawn(held.clone().run(peers, Arc::new(NoProducers), policy.into()));
         });
         held
     }

@@ -24,7 +24,7 @@ fn run_timers(cluster: &Cluster, node: u64) {
         Held::new(&Topics::new(context.database())),
         CheckPolicy { interval_ms: 1_000, checks_max: 1 },
     );
-    context.database().spawn(held.run(context.peers(), Arc::new(Nobody), policy));
+    context.database().spawn(held.run(context.peers(), Arc::new(Nobody), policy.into()));
 }
 
 async fn send(topics: &Topics, record: &Record, commits: bool) -> Result<()> {
