@@ -21,9 +21,9 @@ RETENTION = "sql.binlog_retention_hours"
 EVENTS = "notify-keyspace-events"
 
 
-def values(cluster, name, *flags):
+def values(cluster, name):
     """Each value of a setting with its origin, and the nodes that have it."""
-    said = cluster.run("config", "get", name, "--json", *flags)
+    said = cluster.run("config", "get", name, "--json")
     [setting] = json.loads(said)["settings"]
     return {(it["value"], it["origin"]): it["nodes"] for it in setting["values"]}
 
@@ -91,7 +91,8 @@ def test_a_setting_holds_on_all_nodes_after_kills_and_without_a_quorum(tmp_path)
             process.kill()
         cluster.start(0)
         until("the node's port", lambda: is_listening(cluster, 0))
-        alone = underpin("config", "get", RETENTION, "--endpoint", cluster.address("resp"))
+        flags = ["--endpoint", cluster.address("resp"), f"--timeout={DEADLINE}s"]
+        alone = underpin("config", "get", RETENTION, *flags)
         assert " 48 " in alone and "out of reach" in alone
 
         cluster.start(1)
@@ -153,7 +154,8 @@ def test_the_protocols_are_views_of_one_store(tmp_path):
 
         everything = cluster.run("config", "get", "--all")
         assert "auth.zookeeper_super" in everything and "sesame" not in everything
-        cluster.redis().execute_command("ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all", "-@admin")
+        rules = ["on", ">pw", "~*", "+@all", "-@admin"]
+        cluster.redis().execute_command("ACL", "SETUSER", "ann", *rules)
         as_ann = {"env": {"UNDERPIN_PASSWORD": "pw"}, "code": 4}
         cluster.run("config", "set", RETENTION, 1, "--user=ann", **as_ann)
         audit = cluster.folder / "0" / "audit.log"

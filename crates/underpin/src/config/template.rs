@@ -13,7 +13,7 @@ pub fn template(set: &BTreeMap<&str, String>) -> String {
         "# Configuration of one Underpin node. Commented lines show defaults. Each setting can \
          also\n# come from an environment variable, UNDERPIN_SECTION__KEY, or from --set \
          section.key=value.\n# `underpin config check` validates it; `underpin config show \
-         --origin` shows the effective values. A value that `underpin config set`\n# stores in \
+         --origin` shows the effective values.\n# A value that `underpin config set` stores in \
          the cluster wins over this file.\n",
     );
     for section in sections() {

@@ -12,6 +12,7 @@ use kit::settings::{Origin, Stored};
 use kit::{Context, Host, Service, Settings};
 use resources::tasks::supervise;
 use runtime::Cluster;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -41,7 +42,7 @@ pub struct FirstReading {
 /// One node's keeper.
 pub struct Keeper {
     pub(super) context: Context,
-    pub(super) node: Cluster,
+    node: Cluster,
     pub first_reading: FirstReading,
     directory: PathBuf,
     applied: Mutex<Applied>,
@@ -60,11 +61,19 @@ impl FirstReading {
     pub(super) fn progress(&self) -> Progress {
         if self.is_done.load(SeqCst) {
             Progress::Done
-        } else if self.node.is_cut_off() && self.started.elapsed() >= MEETING_MAX {
+        } else if self.started.elapsed() >= MEETING_MAX && self.lacks_majority() {
             Progress::CutOff
         } else {
             Progress::Reading
         }
+    }
+
+    /// A node does not count as cut off in its first seconds, so its links are asked too.
+    pub(super) fn lacks_majority(&self) -> bool {
+        let links = self.node.links();
+        let peers = BTreeSet::from_iter(links.iter().map(|link| link.peer));
+        let reached = BTreeSet::from_iter(links.iter().filter(|it| it.up).map(|link| link.peer));
+        self.node.is_cut_off() || 2 * (reached.len() + 1) <= peers.len() + 1
     }
 
     /// Returns when clients may be served.
@@ -134,7 +143,7 @@ impl Keeper {
         let (is_done, mut connected_since) = (&self.first_reading.is_done, Instant::now());
         loop {
             let is_read = self.read().await.is_ok();
-            if self.node.is_cut_off() {
+            if !is_done.load(SeqCst) && self.first_reading.lacks_majority() {
                 connected_since = Instant::now();
             }
             if is_read || connected_since.elapsed() >= FIRST_READING_MAX {

@@ -44,7 +44,7 @@ pub fn after_first_reading(site: Router, reading: FirstReading) -> Router {
 
 async fn show(State(keeper): State<Arc<Keeper>>, head: Parts) -> Result<Json<Value>, Response> {
     administrator(&keeper, &head, "show-settings").await?;
-    let is_current = !keeper.node.is_cut_off() && keeper.read().await.is_ok();
+    let is_current = !keeper.first_reading.lacks_majority() && keeper.read().await.is_ok();
     let (peers, settings) = (keeper.context.peers_named(VALUES), keeper.context.settings());
     let nodes = peers.nodes().await;
     let ask = async |node: &kit::Node| {
@@ -89,7 +89,7 @@ async fn administrator(
     let caller = keeper.context.login_request(&head.headers, &head.extensions).await;
     let caller = caller.map_err(IntoResponse::into_response)?;
     // Such a node could only wait in vain for newer users.
-    if keeper.node.is_cut_off() && keeper.context.is_administrator(&caller) {
+    if keeper.first_reading.lacks_majority() && keeper.context.is_administrator(&caller) {
         return Ok(caller);
     }
     let allowed = keeper.context.authorize_administrator(&caller, action).await;
