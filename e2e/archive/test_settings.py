@@ -60,9 +60,9 @@ def described(client, kind, name, key):
     return client.describe_configs([resource])[resource].result(DEADLINE)[key].value
 
 
-def is_listening(cluster, node):
+def is_listening(cluster, listener, node):
     with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", cluster.port("mysql", node))) == 0
+        return probe.connect_ex(("127.0.0.1", cluster.port(listener, node))) == 0
 
 
 def test_a_setting_holds_on_all_nodes_after_kills_and_without_a_quorum(tmp_path):
@@ -84,13 +84,13 @@ def test_a_setting_holds_on_all_nodes_after_kills_and_without_a_quorum(tmp_path)
         cluster.redis().config_set(EVENTS, "Ex")
         cluster.run("config", "set", RETENTION, 48)
         cluster.start(2)
-        until("the node's port", lambda: is_listening(cluster, 2))
+        until("the node's port", lambda: is_listening(cluster, "mysql", 2))
         assert binlog_seconds(cluster, 2) == 48 * 3600
 
         for process in cluster.processes.values():
             process.kill()
         cluster.start(0)
-        until("the node's port", lambda: is_listening(cluster, 0))
+        until("the node's port", lambda: is_listening(cluster, "resp", 0))
         flags = ["--endpoint", cluster.address("resp"), f"--timeout={DEADLINE}s"]
         alone = underpin("config", "get", RETENTION, *flags)
         assert " 48 " in alone and "out of reach" in alone
