@@ -69,7 +69,7 @@ VIEWS = {
     "ids": "default",
     "console": "Command",
     "slow": "Threshold",
-    "settings": "auth.session_s\t43200",
+    "settings": "How many seconds a login to the web page lasts.",
     "settings?kind=node&filter=node.data": "node.data",
     "transactions": "order-1\ttcc",
     "transactions?gid=order-1": "History",
