@@ -7,8 +7,8 @@ use std::time::Duration;
 
 /// The first cell is that of the manager's node.
 const WAITS: &str = "
-    UPDATE: 1 sync + 2 trips | 1 sync + 4 trips | 1 sync + 4 trips
-    read-write: 1 sync + 2 trips | 1 sync + 10 trips | 1 sync + 10 trips";
+    UPDATE: 1 sync + 1 trip | 1 sync + 4 trips | 1 sync + 4 trips
+    read-write: 1 sync + 1 trip | 1 sync + 8 trips | 1 sync + 8 trips";
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, k INT, c INT, KEY (k));
     INSERT INTO t VALUES (1, 1, 0), (2, 2, 0), (3, 3, 0), (4, 4, 0)";
