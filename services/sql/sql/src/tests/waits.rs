@@ -7,8 +7,8 @@ use std::time::Duration;
 
 /// The first cell is that of the manager's node.
 const WAITS: &str = "
-    UPDATE: 1 sync + 1 trip | 1 sync + 4 trips | 1 sync + 4 trips
-    read-write: 1 sync + 1 trip | 1 sync + 8 trips | 1 sync + 8 trips";
+    UPDATE: 1 sync + 1 trip | 1 sync + 3 trips | 1 sync + 3 trips
+    read-write: 1 sync + 1 trip | 1 sync + 7 trips | 1 sync + 7 trips";
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, k INT, c INT, KEY (k));
     INSERT INTO t VALUES (1, 1, 0), (2, 2, 0), (3, 3, 0), (4, 4, 0)";
@@ -35,9 +35,10 @@ fn statements_wait_for_few_syncs_and_round_trips() {
         for node in [2, 3] {
             sessions.push(session(&engine(&cluster, node)).await);
         }
-        // Another node leads the shard, and the manager gets time and commits to change that.
+        // Another node leads the shard, and the manager gets time and commits to change that. The
+        // controller moves the leader away once more, until it sees it return.
         waits::lead(&hosts, "_sql", 1).await;
-        for _ in 0..70 {
+        for _ in 0..240 {
             hosts.world().sleep(Duration::from_millis(50)).await;
             run(&mut sessions[0], UPDATE).await.unwrap();
         }
