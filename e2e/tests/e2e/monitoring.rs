@@ -71,7 +71,7 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn prometheus_finds_what_rules_and_dashboard_ask_for() {
-    // Some metrics exist only with a certificate or an archive.
+    // Some metrics exist only with a certificate, an archive or a reader of the binlog.
     let servers = Servers::formatted(3);
     servers.tell(0, &["cert", "create", "db1", "127.0.0.1"]);
     let (settings, port) = (servers.home(0).join("underpin.toml"), place::ports(1));
@@ -89,6 +89,8 @@ fn prometheus_finds_what_rules_and_dashboard_ask_for() {
         conn.accepted(&["SELECT", name]);
         ["a", "b", "c"].iter().for_each(|key| drop(conn.accepted(&["SADD", key, "1"])));
     }
+    let feed = "CREATE DATABASE d; CREATE TABLE d.t (id INT KEY); CREATE CHANGEFEED 'f' FOR d.t";
+    servers.tell(0, &["sql", feed]);
     let prometheus = Prometheus::start(&rules, &nodes);
     prometheus.finds("count(underpin_keys{node='n1'} == 3) == 2");
     prometheus.finds("underpin_command_seconds_count{node='n1',group='set'} == 6");
