@@ -112,6 +112,10 @@ impl Run {
         for _ in 0..CLIENTS_ON_NODE {
             db.spawn(Client { store: store.clone(), shared: Arc::clone(&self.shared) }.work(END));
         }
+        if self.shared.has_fillers {
+            let client = Client { store: store.clone(), shared: Arc::clone(&self.shared) };
+            db.spawn(client.fill_batches(format!("filler/{node}").into(), END));
+        }
         if let Some((_, old)) = self.stores.lock().unwrap().insert(node, (store, process)) {
             old.kill();
         }

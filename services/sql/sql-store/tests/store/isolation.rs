@@ -24,16 +24,17 @@ thread_local! {
     static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
 }
 
-fn shared(bug: Bug, counts: &Arc<Mutex<Counts>>) -> Shared {
+fn shared(seed: u64, bug: Bug, counts: &Arc<Mutex<Counts>>) -> Shared {
     let (history, violation) = Default::default();
-    Shared { bug, history, violation, counts: Arc::clone(counts) }
+    let has_fillers = bug == Bug::None && seed.is_multiple_of(4);
+    Shared { bug, has_fillers, history, violation, counts: Arc::clone(counts) }
 }
 
 fn on_shards(seed: u64, bug: Bug, counts: &Arc<Mutex<Counts>>) -> Option<String> {
     let program = |hosts: Hosts| -> Later<Result<(), String>> {
         let (world, nodes, operator) = (hosts.world(), hosts.count(), hosts.operator("_sql"));
         let connect: Connect = Box::new(move |node, world| hosts.database(node, world));
-        Box::pin(Run::new(world, nodes, connect, shared(bug, counts)).run(Some(operator)))
+        Box::pin(Run::new(world, nodes, connect, shared(seed, bug, counts)).run(Some(operator)))
     };
     sim::run_hosted(sim::Run { seconds: SECONDS, ..sim::Run::of(seed) }, &program, None).violation
 }
@@ -41,7 +42,7 @@ fn on_shards(seed: u64, bug: Bug, counts: &Arc<Mutex<Counts>>) -> Option<String>
 fn in_memory(seed: u64, bug: Bug, counts: &Arc<Mutex<Counts>>) -> Option<String> {
     let memory = Arc::new(Memory::new(clock::slow_world()));
     let connect: Connect = Box::new(move |_, world| Database::new(world, memory.clone()));
-    let shared = shared(bug, counts);
+    let shared = shared(seed, bug, counts);
     clock::run_seed(seed, async { Run::new(clock::world(), 3, connect, shared).run(None).await })
         .err()
 }

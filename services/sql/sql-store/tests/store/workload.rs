@@ -47,6 +47,8 @@ pub struct Counts {
 /// What the clients of one run share.
 pub struct Shared {
     pub bug: Bug,
+    /// Whether each node also has a client that [keeps batches in flight](Client::fill_batches).
+    pub has_fillers: bool,
     pub history: Mutex<History>,
     pub violation: Mutex<Option<String>>,
     pub counts: Arc<Mutex<Counts>>,
@@ -117,6 +119,19 @@ impl Client {
             }
             drop(txn);
             self.pause(40).await;
+        }
+    }
+
+    /// Commits so often that the gates are stored soon after each takeover, and that the other clients'
+    /// commits meet batches in flight.
+    pub async fn fill_batches(self, key: Bytes, until: Duration) {
+        while self.store.database().now() < until {
+            let txn = self.store.begin(RepeatableRead);
+            txn.put(key.clone(), encoded(0)).expect("it is open");
+            if let Err(Error::Internal(why)) = txn.commit().await {
+                *self.shared.violation.lock().unwrap() = Some(why);
+            }
+            self.pause(4).await;
         }
     }
 
