@@ -8,14 +8,12 @@
 //! | --- | --- |
 //! | `buckets` | the numbers of buckets, and the creation of system buckets by their first write |
 //! | `drops` | whether the last shard of a dropped range is worth a split |
-//! | `leaders` | the transfer of a shard's leadership |
 //! | `logs` | the creation of logs, appends and reads |
 //! | `reads` | keys, ranges with their shards and sizes, watches and the cluster's time |
-//! | `writes` | commits, compare-and-set, counters and the emptying of shards |
+//! | `writes` | commits, compare-and-set, counters, the emptying of shards and the moving of their leaders |
 
 mod buckets;
 mod drops;
-mod leaders;
 mod logs;
 mod reads;
 mod writes;
@@ -163,7 +161,7 @@ impl Backend for Link {
         node: u64,
         timeout: Duration,
     ) -> Later<Result<(), Error>> {
-        self.later(|link| leaders::transfer(link, bucket, key, node, timeout))
+        self.later(|link| writes::move_leader(link, bucket, key, node, timeout))
     }
 
     fn sizes(

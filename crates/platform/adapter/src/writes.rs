@@ -1,11 +1,11 @@
-//! Requests that change keys. Each is one batch: one log entry on a single shard, and a two-phase
-//! commit over several.
+//! Requests that change keys or shards. A change of keys is one batch: one log entry on a single shard,
+//! and a two-phase commit over several.
 
 use crate::buckets::{find, find_or_create};
 use crate::reads::{list_shards, scan};
 use crate::{Link, drops, failed, unexpected};
 use api::{Call, Reply};
-use base::{Bytes, KeyRange, ShardId};
+use base::{Bytes, KeyRange, NodeId, ShardId};
 use handle::db::{Bucket, Commit, Error, Version, Write};
 use state::keyspace::guarded::Guarded;
 use state::kv::{self, Answer, Batch, Condition, Expiry, Op, When};
@@ -135,6 +135,23 @@ pub async fn empty_shard(
         link.world.sleep(PATIENCE.1).await;
     }
     Ok(false)
+}
+
+pub async fn move_leader(
+    link: Link,
+    bucket: Bucket,
+    key: Bytes,
+    node: u64,
+    timeout: Duration,
+) -> Result<(), Error> {
+    let unknown = || Error::NotDone(format!("the key's shard of `{}` is not known", bucket.name()));
+    let number = find(&link, &bucket, timeout).await?.ok_or_else(unknown)?;
+    let shards = list_shards(&link, number, KeyRange::of_prefix(&key), timeout).await?;
+    let Some([.., Answer::Integer(shard), _, _]) = shards.first().map(Answer::items) else {
+        return Err(unknown());
+    };
+    let call = Call::Transfer { shard: ShardId(*shard as u64), to: Some(NodeId(node)) };
+    link.call(call, timeout).await.map(drop)
 }
 
 pub async fn compare_and_set(

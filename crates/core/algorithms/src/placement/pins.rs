@@ -5,7 +5,6 @@
 //! machine has not failed, it was brought back on purpose. It is then *pinned*: the planner moves other
 //! shards instead, so the two do not undo each other's work.
 
-use super::{Move, View};
 use base::time::Mono;
 use base::{NodeId, ShardId};
 use std::collections::BTreeMap;
@@ -38,32 +37,36 @@ impl Pins {
         self.0.get(&shard).is_some_and(|moved| moved.phase == Phase::Pinned)
     }
 
-    /// Notes a step that the planner has ordered.
-    pub fn note(&mut self, step: Move, now: Mono) {
-        match step {
-            Move::Lead { shard, from, to } => {
-                self.0.insert(shard, Moved { from, to, phase: Phase::Ordered, until: now + LASTS });
-            }
-            Move::Copy { shard, .. } => _ = self.0.remove(&shard),
-        }
+    /// The planner has ordered a change of a shard's leader.
+    pub fn note(&mut self, shard: ShardId, from: NodeId, to: NodeId, now: Mono) {
+        self.0.insert(shard, Moved { from, to, phase: Phase::Ordered, until: now + LASTS });
+    }
+
+    /// It has ordered a move of a replica, which may change the leader too.
+    pub fn forget(&mut self, shard: ShardId) {
+        self.0.remove(&shard);
     }
 
     /// Follows the leaderships that it has moved.
-    pub fn observe(&mut self, view: &View) {
+    pub fn observe(
+        &mut self,
+        now: Mono,
+        leader_of: impl Fn(ShardId) -> Option<NodeId>,
+        is_in_service: impl Fn(NodeId) -> bool,
+    ) {
         self.0.retain(|shard, moved| {
-            let Some(info) = view.shard_infos.get(shard) else { return false };
-            let has_failed = !view.machines.get(&moved.to).is_some_and(|it| it.takes);
-            match (moved.phase, info.leader) {
+            let has_failed = !is_in_service(moved.to);
+            match (moved.phase, leader_of(*shard)) {
                 (Phase::Ordered | Phase::Done, _) if has_failed => return false,
                 (_, None) => {}
                 (Phase::Ordered | Phase::Done, Some(leader)) if leader == moved.to => {
                     moved.phase = Phase::Done;
                 }
                 (_, Some(leader)) if leader != moved.from => return false,
-                (Phase::Done, _) => (moved.phase, moved.until) = (Phase::Pinned, view.now + LASTS),
+                (Phase::Done, _) => (moved.phase, moved.until) = (Phase::Pinned, now + LASTS),
                 (Phase::Ordered | Phase::Pinned, _) => {}
             }
-            view.now < moved.until
+            now < moved.until
         });
     }
 }

@@ -66,7 +66,11 @@ impl Planner {
     /// What to do next. Whoever asks carries all of it out.
     pub fn plan(&mut self, view: &View, random: &mut Random) -> Vec<Planned> {
         self.recall(view);
-        self.pins.observe(view);
+        self.pins.observe(
+            view.now,
+            |shard| view.shard_infos.get(&shard)?.leader,
+            |node| view.machines.get(&node).is_some_and(|machine| machine.takes),
+        );
         let mut projection = Projection::new(view, &self.options);
         self.ordered.values().for_each(|(step, _)| projection.order(step));
         let mut plan = Vec::new();
@@ -77,7 +81,12 @@ impl Planner {
             bytes::even(&mut projection, &self.options, view.now, random, &mut plan);
         }
         self.remember(plan.iter().map(|planned| &planned.step), view.now);
-        plan.iter().for_each(|planned| self.pins.note(planned.step, view.now));
+        for planned in &plan {
+            match planned.step {
+                Move::Lead { shard, from, to } => self.pins.note(shard, from, to, view.now),
+                Move::Copy { shard, .. } => self.pins.forget(shard),
+            }
+        }
         plan
     }
 
