@@ -57,6 +57,7 @@ const FOLDERS: &[Layered] = &[
         prefix: "crate::resp::",
         layers: &[
             "surroundings",
+            "slow_commands",
             "options",
             "table",
             "reply",

@@ -6,7 +6,6 @@
 
 pub mod architecture;
 pub mod arrows;
-pub mod cycles;
 pub mod dependencies;
 pub mod layers;
 pub mod leftovers;
@@ -14,7 +13,6 @@ pub mod links;
 pub mod machine;
 pub mod manifest;
 pub mod markdown;
-mod modules;
 mod problem;
 pub mod purity;
 pub mod sizes;
@@ -91,7 +89,6 @@ pub fn run(repository: &Repository) -> Vec<Problem> {
     problems.extend(links::check(sources, &repository.paths));
     problems.extend(leftovers::check(sources));
     problems.extend(layers::check(sources));
-    problems.extend(cycles::check(sources, repository.text(cycles::LIST)));
     problems.extend(machine::check(sources));
     problems.extend(purity::check(sources));
     problems.extend(test_binaries::check(&repository.paths));

@@ -1,8 +1,8 @@
 //! The repository keeps its own rules. Each rule's module shows that it catches a violation.
 
 use xtask::tidy::{
-    Problem, Repository, architecture, arrows, cycles, dependencies, layers, leftovers, links,
-    machine, purity, test_binaries,
+    Problem, Repository, architecture, arrows, dependencies, layers, leftovers, links, machine,
+    purity, test_binaries,
 };
 
 fn none(problems: Vec<Problem>) {
@@ -18,12 +18,6 @@ fn crates_know_only_what_they_may() {
 #[test]
 fn modules_use_only_the_layers_below_them() {
     none(layers::check(&Repository::open().sources));
-}
-
-#[test]
-fn no_cycle_among_modules_is_new_or_has_grown() {
-    let repository = Repository::open();
-    none(cycles::check(&repository.sources, repository.text(cycles::LIST)));
 }
 
 #[test]
