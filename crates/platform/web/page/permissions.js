@@ -24,7 +24,7 @@ const SERVICES = {
   sql: "sql", topics: "topics", messages: "topics", schemas: "schemas", files: "files", jobs: "jobs", transactions: "coordinator",
 };
 /** The views that need no data, and so work while the cluster serves no clients, as a standby does. */
-const WITHOUT_DATA = ["", "requests", "shards", "users", "buckets", "caches", "console", "slow", "search", "route"];
+const WITHOUT_DATA = ["", "requests", "shards", "settings", "users", "buckets", "caches", "console", "slow", "search", "route"];
 
 /** The cluster's state: open, standby, promoting, opening or fenced. */
 export let state = "open";
