@@ -114,7 +114,8 @@ def test_the_right_to_the_status_shows_the_total_sizes(primary, browser):
 def test_an_archive_that_is_behind_fails_no_request(primary, browser):
     visit(browser, primary)
     browser.sees("no archiver writes the archive", "#problems")
-    assert browser.find("#health").text == "✖ The archive is behind"
+    # A busy machine can cause an election, during which requests do fail.
+    browser.sees("✖ The archive is behind", "#health")
 
 
 def test_a_dead_leader_leaves_the_list_of_shards(primary, browser):
