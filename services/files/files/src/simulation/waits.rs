@@ -13,9 +13,9 @@ use sim::waits::{self, NODES, ROUND_TRIP, SYNC, Waits};
 
 /// Each upload has a new key. The objects and the blobs have their leaders on different nodes.
 const WAITS: &str = "
-    PUT of 4 KiB: 1 sync + 1 trip | 1 sync + 5 trips | 1 sync + 5 trips
-    PUT of 100 KiB: 4 syncs + 8 trips | 4 syncs + 10 trips | 4 syncs + 13 trips
-    GET of 4 KiB: nothing | 2 trips | 2 trips";
+    PUT of 4 KiB: 1 sync + 1 trip | 1 sync + 3 trips | 1 sync + 3 trips
+    PUT of 100 KiB: 3 syncs + 5 trips | 3 syncs + 6 trips | 3 syncs + 7 trips
+    GET of 4 KiB: nothing | 1 trip | 1 trip";
 
 #[test]
 fn requests_wait_for_few_syncs_and_round_trips() {
