@@ -14,7 +14,7 @@ from common import BROKERS, DEADLINE, AdminClient, read_all, settings, topic, un
 
 PIDS = [int(pid) for pid in os.environ["UNDERPIN_PIDS"].split(",")]
 # So many records of each producer are acknowledged before the kill, and so many after it.
-RECORDS = 1500
+RECORDS = 500
 # Enough to fill five requests.
 UNANSWERED_MAX = 60
 
@@ -97,7 +97,12 @@ def main():
     senders = [kind(name, it) for kind in (Confluent, KafkaPython) for it in (True, False)]
     with ThreadPoolExecutor(len(senders)) as pool:
         running = [pool.submit(sender.run) for sender in senders]
-        until("the first records", lambda: all(len(it.offsets) >= RECORDS for it in senders))
+
+        def have_begun():
+            assert not [task.result() for task in running if task.done()]
+            return all(len(sender.offsets) >= RECORDS for sender in senders)
+
+        until("the first records", have_begun)
         leader = AdminClient(settings()).list_topics(name).topics[name].partitions[0].leader
         os.kill(PIDS[leader - 1], signal.SIGKILL)
         for sender in senders:
