@@ -16,6 +16,12 @@ fn any_node_shows_the_slow_statements_deadlocks_and_clients_of_all() {
 
 #[test]
 #[ignore = "deep tier"]
+fn deep_no_panel_of_the_dashboard_stays_at_zero_under_its_load() {
+    run("test_dashboard.py");
+}
+
+#[test]
+#[ignore = "deep tier"]
 fn deep_every_service_reads_and_frees_space_on_full_disks() {
     run("test_disks.py");
 }
@@ -39,6 +45,11 @@ fn deep_3000_partitions_restart_on_a_tenth_of_a_core() {
 }
 
 #[test]
+fn the_page_tells_the_truth_about_a_standby_and_a_cluster_in_trouble() {
+    run("test_console.py");
+}
+
+#[test]
 #[ignore = "deep tier"]
 fn deep_the_page_works_below_a_path_of_a_proxy() {
     run("test_page.py");
@@ -47,4 +58,10 @@ fn deep_the_page_works_below_a_path_of_a_proxy() {
 #[test]
 fn usage_shows_the_size_of_everything_that_a_user_may_see() {
     run("test_usage.py");
+}
+
+#[test]
+#[ignore = "deep tier"]
+fn deep_usage_adds_up_and_the_binlog_does_not_fill_the_disk() {
+    run("test_space.py");
 }

@@ -13,32 +13,28 @@
 //! | `services` | the health and availability of each service, and who holds each role |
 //! | `report` | the metrics and the HTTP route |
 //! | `requests`, `top` | list and end the running requests, over HTTP and as `underpin top` |
+//! | `slow` | `underpin slow`, which lists the slow SQL statements and Redis commands |
 
 mod file;
 mod prober;
 mod report;
 mod requests;
 mod services;
+mod slow;
 mod top;
 mod uptime;
 
-use kit::{Context, Service, Setting, SettingKind, Started, Tab};
+use kit::{Context, Service, Setting, Started, Tab};
 
 /// What this service adds to the binary.
 pub const SERVICE: Service = Service {
     name: "monitor",
-    settings: &[Setting {
-        key: "probe_seconds",
-        kind: SettingKind::Number(0, 60),
-        default: "1",
-        dev: None,
-        about: &[
-            "The time between two probes with which this node measures the cluster's availability.",
-            "With 0 it sends none.",
-        ],
-    }],
+    settings: &[Setting::number("probe_seconds", 0, 60, "1").may_differ().about(&[
+        "The time between two probes with which this node measures the cluster's availability.",
+        "With 0 it sends none.",
+    ])],
     actions: &[requests::TOP, requests::KILL, kit::metrics::READ],
-    commands: &[top::TOP],
+    commands: &[top::TOP, slow::SLOW],
     tab: Some(Tab {
         id: "availability",
         title: "Availability",

@@ -128,6 +128,14 @@ pub struct Metrics {
     pub request: Histogram,
     /// How long Redis commands took.
     pub commands: CommandTimes,
+    /// Errors that were sent to Redis clients.
+    pub command_errors: Counter,
+    /// How long the requests of ZooKeeper's clients took.
+    pub tree_request: Histogram,
+    /// Those that were answered with an error code.
+    pub tree_errors: Counter,
+    /// Those that the cluster could not answer.
+    pub tree_failures: Counter,
     /// Disk space and keys, which are measured on demand.
     pub usage: Usage,
     /// Client connections open now.
@@ -190,8 +198,6 @@ pub struct Metrics {
     pub log_bytes: Counter,
     /// 1 while the log has no room.
     pub log_full: Gauge,
-    /// 1 while even small syncs of the log take about a millisecond or more.
-    pub log_is_slow: Gauge,
     /// Questions to the tables.
     pub fetches: Counter,
     /// How long a question to the tables took.

@@ -67,7 +67,7 @@ mod watch;
 pub use closed::unless_closed;
 pub use password::LoginQueues;
 pub use permissions::Permissions;
-pub use problems::{Check, Problem, problem};
+pub use problems::{Check, Problem, Severity, problem};
 pub use session::{Session, Sessions};
 pub use upkeep::Certificates;
 
@@ -104,11 +104,11 @@ pub struct Options {
     pub is_unruled: Arc<AtomicBool>,
     /// Whether a request for IDs without a login counts as one of `default`, whatever `password` and
     /// `exposed` say. Default: no.
-    pub ids_for_anyone: bool,
+    pub ids_for_anyone: kit::Live<bool>,
     /// Whether other machines can reach one of the ports that serve HTTP. Default: no.
     pub exposed: bool,
     /// Whether `/metrics` needs a login. Default: no.
-    pub metrics_need_login: bool,
+    pub metrics_need_login: kit::Live<bool>,
     /// The certificates whose expiry is watched. Default: none.
     pub certificates: Option<Arc<dyn Certificates>>,
     /// The users' rules. Default: none.
@@ -148,8 +148,8 @@ pub(crate) struct Site {
     has_users: bool,
     login_queues: Option<Arc<dyn LoginQueues>>,
     is_unruled: Arc<AtomicBool>,
-    ids_for_anyone: bool,
-    metrics_need_login: bool,
+    ids_for_anyone: kit::Live<bool>,
+    metrics_need_login: kit::Live<bool>,
     sessions: Option<Arc<dyn Sessions>>,
     permissions: Option<Arc<dyn Permissions>>,
     /// Every node was ready once.
@@ -166,6 +166,13 @@ pub(crate) struct Site {
     files: page::Files,
     service_metrics: kit::metrics::Registry,
     context: Option<kit::Context>,
+}
+
+impl Site {
+    /// Whether the cluster serves clients, and why not.
+    fn state(&self) -> kit::standby::State {
+        self.context.as_ref().map(|it| it.gate().state()).unwrap_or_default()
+    }
 }
 
 /// Where a request comes from.
@@ -191,6 +198,8 @@ pub fn site(node: Cluster, options: Options, services: Services) -> Router {
     let gate = services.context.as_ref().map(|it| it.gate().clone()).unwrap_or_default();
     let data = tree::routes().merge(ids::routes()).merge(k2v::routes()).merge(watch::routes());
     let data = data.route("/v1/usage", get(usage::show));
+    let data = data.route("/v1/usage/disks", get(usage::disks::show));
+    services.context.iter().for_each(|context| usage::disks::answer_other_nodes(&node, context));
     let of_services = unless_closed(services.routes, gate.clone()).merge(services.maintenance);
     let site = Arc::new(Site {
         upkeep: upkeep::Upkeep::start((node.node(), db), options.certificates, &services.metrics),

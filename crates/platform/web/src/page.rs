@@ -20,7 +20,7 @@ use std::sync::Arc;
 const INDEX: &str = include_str!("../page/index.html");
 
 /// The files that the page loads, by name.
-const FILES: [(&str, &str); 34] = [
+const FILES: &[(&str, &str)] = &[
     ("style.css", include_str!("../page/style.css")),
     ("main.js", include_str!("../page/main.js")),
     ("api.js", include_str!("../page/api.js")),
@@ -40,6 +40,7 @@ const FILES: [(&str, &str); 34] = [
     ("login.js", include_str!("../page/login.js")),
     ("buckets.js", include_str!("../page/buckets.js")),
     ("slow.js", include_str!("../page/slow.js")),
+    ("slow-requests.js", include_str!("../page/slow-requests.js")),
     ("users.js", include_str!("../page/users.js")),
     ("format.js", include_str!("../page/format.js")),
     ("widgets.js", include_str!("../page/widgets.js")),
@@ -47,6 +48,7 @@ const FILES: [(&str, &str); 34] = [
     ("search.js", include_str!("../page/search.js")),
     ("metrics.js", include_str!("../page/metrics.js")),
     ("requests.js", include_str!("../page/requests.js")),
+    ("settings.js", include_str!("../page/settings.js")),
     ("shards.js", include_str!("../page/shards.js")),
     ("archive.js", include_str!("../page/archive.js")),
     ("access.js", include_str!("../page/access.js")),
@@ -54,6 +56,7 @@ const FILES: [(&str, &str); 34] = [
     ("grants.js", include_str!("../page/grants.js")),
     ("health.js", include_str!("../page/health.js")),
     ("permissions.js", include_str!("../page/permissions.js")),
+    ("footer.js", include_str!("../page/footer.js")),
     ("place.js", include_str!("../page/place.js")),
 ];
 

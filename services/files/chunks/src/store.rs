@@ -8,11 +8,12 @@ use crate::generation::{self, Generations};
 use crate::label;
 use crate::message::{DiskStatus, Health, NodeStatus, Request, Response};
 use crate::placement::{Node, membership, situation};
+use crate::writer::spares::Spares;
 use crate::{Error, Reader, Writer, locked, maintenance, repair, transfer};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use handle::db::{Database, Transaction};
-use handle::{Later, Pending};
+use handle::{Later, Live, Pending};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -32,13 +33,13 @@ pub struct Options {
     /// Free space that fragments leave to the rest of the node.
     pub reserve_bytes: u64,
     /// How long a node may be down before its slots are rebuilt on others.
-    pub rebuild_after: Duration,
+    pub rebuild_after: Live<Duration>,
     /// The pause between two scrubs of all volumes.
-    pub scrub_interval: Duration,
+    pub scrub_interval: Live<Duration>,
     /// How fast the scrubber reads.
-    pub scrub_bytes_per_second: u64,
+    pub scrub_bytes_per_second: Live<u64>,
     /// How fast slots move between nodes, and fragments between a node's disks. Zero stops both.
-    pub rebalance_bytes_per_second: u64,
+    pub rebalance_bytes_per_second: Live<u64>,
     /// How often the background tasks look for work.
     pub tick: Duration,
 }
@@ -48,10 +49,10 @@ impl Default for Options {
         Options {
             volume_bytes: 256 << 20,
             reserve_bytes: 1 << 30,
-            rebuild_after: Duration::from_secs(600),
-            scrub_interval: Duration::from_secs(7 * 86_400),
-            scrub_bytes_per_second: 16 << 20,
-            rebalance_bytes_per_second: 32 << 20,
+            rebuild_after: Duration::from_secs(600).into(),
+            scrub_interval: Duration::from_secs(7 * 86_400).into(),
+            scrub_bytes_per_second: (16 << 20).into(),
+            rebalance_bytes_per_second: (32 << 20).into(),
             tick: Duration::from_secs(2),
         }
     }
@@ -67,8 +68,9 @@ pub(crate) struct Shared {
     pub options: Options,
     configured: Vec<DiskOptions>,
     disks: OnceCell<Arc<Disks>>,
-    /// How many readers and writers on this node use each blob.
+    /// How many readers, writers and spares on this node use each blob.
     pins: Mutex<BTreeMap<BlobId, usize>>,
+    pub spares: Spares,
     /// The answers to the last poll.
     statuses: Mutex<BTreeMap<u64, NodeStatus>>,
     /// Blobs whose rows may no longer assign fragments to this node.
@@ -115,6 +117,7 @@ impl Store {
             configured: disks,
             disks: OnceCell::new(),
             pins: Mutex::default(),
+            spares: Spares::default(),
             statuses: Mutex::default(),
             to_sweep: Mutex::default(),
             health: Mutex::default(),
@@ -135,7 +138,7 @@ impl Store {
     /// Begins a new blob.
     pub async fn writer(&self, redundancy: Redundancy) -> Result<Writer, Error> {
         self.activate();
-        Writer::begin(self, self.new_id().await?, redundancy).await
+        Writer::begin(self, redundancy).await
     }
 
     /// Fails with [`Error::Full`] if most data directories are down to their reserve. Call it
@@ -260,6 +263,14 @@ impl Store {
             Response::Disks(disks) => Some(disks),
             _ => None,
         }
+    }
+
+    /// This node's disks. There are none until the store is used, and asking does not change that.
+    pub async fn own_disks(&self) -> Vec<DiskStatus> {
+        if self.0.disks.get().is_none() {
+            return Vec::new();
+        }
+        self.on_disks(|disks| Ok(disks.statuses())).await.unwrap_or_default()
     }
 
     /// Call this at a planned stop. No earlier copy of the rows can use the added disks after it.
@@ -435,7 +446,7 @@ impl Store {
     }
 
     /// A random number spreads the rows over shards, and the time makes a repeat less likely still.
-    async fn new_id(&self) -> Result<BlobId, Error> {
+    pub(crate) async fn new_id(&self) -> Result<BlobId, Error> {
         let time = self.0.db.time().await?.as_nanos() as u64;
         Ok(BlobId(u128::from(self.0.db.random()) << 64 | u128::from(time)))
     }

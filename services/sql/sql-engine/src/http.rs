@@ -8,6 +8,7 @@
 //! statement is interrupted, and the later ones do not begin.
 
 use crate::access::Access;
+use crate::attributes::{Attributes, PROGRAM_HEADER, PROGRAM_NAME, SESSION_TAG, TAG_HEADER};
 use crate::engine::Engine;
 use crate::results::Collected;
 use crate::session::Session;
@@ -42,7 +43,11 @@ const COPIES_OF_ROWS: usize = 4;
 const RESULT_BYTES: usize = 1 << 10;
 
 /// Who has sent a request, and over which connection.
-type Visitor = (Caller, Connection);
+struct Visitor {
+    caller: Caller,
+    connection: Connection,
+    attributes: Attributes,
+}
 
 #[derive(Clone)]
 struct Api {
@@ -107,6 +112,13 @@ pub fn is_binary(type_name: &str) -> bool {
             .any(|it| type_name.ends_with(it))
 }
 
+/// The message of a syntax error ends with a line of its statement. This returns it with the line of
+/// a script in which that statement begins on line `first`, or `None` if it names no line.
+pub fn with_line_of_script(message: &str, first: u64) -> Option<String> {
+    let (text, line) = message.rsplit_once(" at line ")?;
+    Some(format!("{text} at line {}", (first - 1).saturating_add(line.parse().ok()?)))
+}
+
 async fn run_text(
     State(api): State<Api>,
     request: axum::extract::Request,
@@ -159,7 +171,7 @@ async fn run(api: Api, visitor: Visitor, place: Place, sql: Statements, keep: bo
 
 async fn slow(State(api): State<Api>, head: Parts) -> Result<Json<Value>, Denied> {
     let context = &api.engine.context;
-    let (caller, connection) = api.log_in(&head).await?;
+    let Visitor { caller, connection, .. } = api.log_in(&head).await?;
     api.admit(&caller, &connection).map_err(|_| Denied::Login)?;
     let access = Access::new(Arc::clone(&api.engine.users), Some(caller.clone()), String::new());
     if !access.may_on_server(&access::PROCESS) {
@@ -174,7 +186,13 @@ impl Api {
     async fn log_in(&self, head: &Parts) -> Result<Visitor, Denied> {
         let caller = self.engine.context.login_request(&head.headers, &head.extensions).await?;
         let connection = head.extensions.get::<Connection>().ok_or(Denied::Login)?;
-        Ok((caller, connection.clone()))
+        let mut attributes = Attributes::default();
+        for (name, header) in [(PROGRAM_NAME, PROGRAM_HEADER), (SESSION_TAG, TAG_HEADER)] {
+            if let Some(value) = head.headers.get(header) {
+                attributes.add(name.as_bytes(), value.as_bytes());
+            }
+        }
+        Ok(Visitor { caller, connection: connection.clone(), attributes })
     }
 
     /// An account's host and options hold here as they do on MySQL's ports.
@@ -189,7 +207,7 @@ impl Api {
 
     async fn answer(
         &self,
-        (caller, connection): Visitor,
+        Visitor { caller, connection, attributes }: Visitor,
         origin: Origin,
         place: Place,
         sql: Statements,
@@ -199,6 +217,7 @@ impl Api {
         let client = connection.client;
         let mut session = self.session(caller, client.clone(), place.session.as_deref()).await?;
         session.move_to(client);
+        session.process().set_attributes(attributes);
         origin.line.show_session(&session.memory().account);
         let process = Arc::clone(session.process());
         let kill = async {
@@ -243,7 +262,7 @@ impl Api {
                 error = Some(error_json(&Error::interrupted()));
                 break;
             }
-            let mut result = Collected::with_limit(room);
+            let (mut result, mode) = (Collected::with_limit(room), session.variables.mode);
             let failure = execution::collect(&mut session, &text, &mut result).await.err();
             if failure.is_none() || !result.earlier.is_empty() {
                 let cost = COPIES_OF_ROWS * (room - result.room()) + RESULT_BYTES;
@@ -253,7 +272,7 @@ impl Api {
                     Err(why) => error = Some(error_json(&not_shown(why))),
                 }
             }
-            error = failure.as_ref().map(error_json).or(error);
+            error = failure.map(|it| failure_json(&it, &script, mode)).or(error);
             room = result.room();
         }
         let (database, mode) = (session.database.clone(), session.variables.mode);
@@ -355,6 +374,18 @@ fn rows(result: &Collected) -> Vec<Vec<Option<String>>> {
         }
     }
     rows
+}
+
+/// The error of a script's latest statement, with lines that count from the script's beginning.
+fn failure_json(error: &Error, script: &Script, mode: SqlMode) -> Value {
+    let mut json = error_json(error);
+    json["line"] = script.line_of_verb(mode).into();
+    if error.code == 1064
+        && let Some(message) = with_line_of_script(&error.message, script.first_line())
+    {
+        json["message"] = message.into();
+    }
+    json
 }
 
 fn error_json(error: &Error) -> Value {

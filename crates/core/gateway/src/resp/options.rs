@@ -1,7 +1,9 @@
 //! The settings of the Redis protocol on a node.
 
+use super::slow_commands::SlowCommands;
 use super::surroundings::Surroundings;
 use crate::guard::Policy;
+use crate::settings::ClusterSettings;
 use base::{Bytes, NodeId};
 use state::keyspace::spec::Group;
 use std::net::SocketAddr;
@@ -60,6 +62,8 @@ pub struct Options {
     pub discovery: Discovery,
     /// The host of the gateway. Default: none, so no node is discovered and no key is counted.
     pub surroundings: Option<Arc<dyn Surroundings>>,
+    /// The cluster's settings, which replace some of these options. Default: none.
+    pub settings: Option<Arc<dyn ClusterSettings>>,
     /// The node's other listeners and their ports, for INFO. Default: none.
     pub other_ports: Vec<(&'static str, u16)>,
     /// How many connections the node takes, for INFO and CONFIG GET. Default: 10,000.
@@ -70,6 +74,8 @@ pub struct Options {
     pub traced_one_in: u64,
     /// Who is told how long commands take. Default: nobody.
     pub observer: Option<CommandObserver>,
+    /// Where the entries of SLOWLOG are kept. Default: in a list of the gateway's own.
+    pub slow_commands: Option<Arc<SlowCommands>>,
     /// Checks the rules of ACL SETUSER against the node's services and version. Default: nothing.
     pub rule_check: Option<Arc<dyn RuleCheck>>,
     /// For RANDOMKEY, and ids of traces.
@@ -102,11 +108,13 @@ impl Default for Options {
             tls_sentinel_address: None,
             discovery: Discovery::default(),
             surroundings: None,
+            settings: None,
             other_ports: Vec::new(),
             connections_max: 10_000,
             has_io_threads: false,
             traced_one_in: 0,
             observer: None,
+            slow_commands: None,
             rule_check: None,
             seed: 0,
         }

@@ -29,7 +29,11 @@ impl World<'_> {
         }
         let host = &mut self.hosts[number];
         host.tickets.add(class, ticket, ());
-        host.log_queue.enqueue(class, ticket, records);
+        match (class, &mut host.segments) {
+            (IoClass::Topics, Some(thread)) => thread.bodies.hold(ticket, records),
+            _ => host.log_queue.enqueue(class, ticket, records),
+        }
+        self.release_topics(number);
         self.write_log(number);
     }
 
@@ -53,6 +57,9 @@ impl World<'_> {
         let mut pause = sync_ns + self.random.disks.below(3 * sync_ns);
         if self.random.disks.chance(1, 200) {
             pause *= 20;
+        }
+        if self.profile.is_steady {
+            pause = sync_ns;
         }
         let host = &self.hosts[number];
         let (factor, until) = host.slow;

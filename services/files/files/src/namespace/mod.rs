@@ -19,26 +19,31 @@ pub mod acl;
 mod buckets;
 pub mod count;
 pub mod events;
+mod first_shard;
+mod keys;
 pub mod listing;
 pub mod lock;
+pub mod lookup;
 pub mod multipart;
 pub mod objects;
 pub mod quota;
 pub mod restore;
 pub mod rows;
+mod shared_reads;
 #[cfg(test)]
 mod tests;
 mod versions;
 
 use crate::error::Result;
-use bytes::Bytes;
+pub use buckets::Lookup;
 use chunks::{Redundancy, Store};
-use handle::db::{self, Database};
+use handle::db::Database;
+pub use keys::{FILES, head_key};
+use keys::{bucket_key, history_prefix, part_key, parts_prefix};
+use keys::{tombstone_key, upload_key, version_key};
 pub use rows::{Bucket, Content, Head, Object, Part, Upload, VersionId, Versioning};
+use std::sync::Arc;
 pub use versions::Versions;
-
-/// The system bucket of buckets and objects.
-pub const FILES: db::Bucket = db::Bucket::system("_files");
 
 /// All buckets and objects. It checks no permissions, and is cheap to clone.
 #[derive(Clone)]
@@ -46,11 +51,23 @@ pub struct Namespace {
     pub db: Database,
     pub chunks: Store,
     /// For buckets that name none.
-    pub redundancy: Redundancy,
+    pub redundancy: kit::Live<Redundancy>,
     pub events: events::Events,
+    /// What the request that uses this clone has [looked up](Namespace::look_up).
+    pub prefetched: Option<Arc<lookup::Prefetched>>,
+    reader: Arc<lookup::Reader>,
 }
 
 impl Namespace {
+    pub fn new(
+        db: Database,
+        chunks: Store,
+        redundancy: kit::Live<Redundancy>,
+        events: events::Events,
+    ) -> Namespace {
+        Namespace { db, chunks, redundancy, events, prefetched: None, reader: Arc::default() }
+    }
+
     /// The same namespace for deletions, which a full disk must not refuse.
     pub fn essential(&self) -> Namespace {
         Namespace { db: self.db.essential(), ..self.clone() }
@@ -63,38 +80,6 @@ impl Namespace {
 
     /// How new objects of a bucket are stored.
     pub fn redundancy_of(&self, bucket: &Bucket) -> Redundancy {
-        bucket.redundancy.unwrap_or(self.redundancy)
+        bucket.redundancy.unwrap_or_else(|| self.redundancy.get())
     }
-}
-
-fn bucket_key(bucket: &str) -> Bytes {
-    format!("b{bucket}").into()
-}
-
-fn tombstone_key(bucket: &str) -> Bytes {
-    format!("d{bucket}").into()
-}
-
-pub fn head_key(bucket: &str, key: &str) -> Bytes {
-    format!("o{bucket}\0{key}").into()
-}
-
-fn history_prefix(bucket: &str, key: &str) -> Bytes {
-    format!("v{bucket}\0{key}\0").into()
-}
-
-fn version_key(bucket: &str, key: &str, sequence: u64) -> Bytes {
-    [&history_prefix(bucket, key)[..], &(!sequence).to_be_bytes()].concat().into()
-}
-
-fn upload_key(bucket: &str, key: &str, upload: &str) -> Bytes {
-    format!("u{bucket}\0{key}\0{upload}").into()
-}
-
-fn parts_prefix(upload: &str) -> Bytes {
-    format!("p{upload}").into()
-}
-
-fn part_key(upload: &str, number: u16) -> Bytes {
-    [&parts_prefix(upload)[..], &number.to_be_bytes()].concat().into()
 }

@@ -39,6 +39,8 @@ mod sessions;
 mod summary;
 mod tags;
 pub mod time;
+#[cfg(test)]
+mod trip_tests;
 mod unset;
 mod uploads;
 mod visit;

@@ -7,11 +7,12 @@ use super::shared::{bucket_name, expect, settings_of, version_of};
 use crate::error::{Code, Error, Result};
 use crate::namespace::listing::Query;
 use crate::namespace::lock::Bypass;
+use crate::namespace::lookup::Intent;
 use crate::namespace::multipart::{Completion, UploadName};
-use crate::namespace::objects::{Condition, Deletion, Source};
+use crate::namespace::objects::{self, Condition, Deletion, Source};
 use crate::namespace::quota::OnDeletion;
 use crate::namespace::rows::Attributes;
-use crate::namespace::{self, Bucket, Namespace, Object, Part, Upload, VersionId};
+use crate::namespace::{self, Bucket, Lookup, Namespace, Object, Part, Upload, VersionId};
 use chunks::Written;
 use futures_util::future::{BoxFuture, join};
 use kit::hex;
@@ -28,6 +29,8 @@ pub struct Client {
     shared: Arc<Shared>,
     round: usize,
     bucket: Bucket,
+    /// The key that was looked up beside the bucket. Most requests are for that one.
+    key: usize,
 }
 
 pub async fn work(namespace: Namespace, shared: Arc<Shared>) {
@@ -40,13 +43,20 @@ pub async fn work(namespace: Namespace, shared: Arc<Shared>) {
         };
         let Some(round) = round else { continue };
         let send = async {
-            let bucket = namespace.bucket(&bucket_name(round)).await?;
-            let bucket = bucket.ok_or_else(Bucket::missing)?;
-            let (namespace, shared) = (namespace.clone(), Arc::clone(&shared));
-            Client { namespace, shared, round, bucket }.send_any().await
+            let (key, shared) = (db.random() as usize % KEYS.len(), Arc::clone(&shared));
+            let (namespace, bucket) = look_up(&namespace, &bucket_name(round), KEYS[key]).await?;
+            Client { namespace, shared, round, bucket, key }.send_any().await
         };
         shared.judge(send.await);
     }
+}
+
+/// A bucket, and the namespace for a request that has looked up a key in it.
+async fn look_up(namespace: &Namespace, name: &str, key: &str) -> Result<(Namespace, Bucket)> {
+    let Lookup { bucket, prefetched } = namespace.look_up(name, key, Intent::Write).await?;
+    let mut namespace = namespace.clone();
+    namespace.prefetched = prefetched;
+    Ok((namespace, bucket.ok_or_else(Bucket::missing)?))
 }
 
 impl Client {
@@ -79,7 +89,7 @@ impl Client {
         let added = self.shared.body(old).split_off(base.size() as usize);
         let (mut object, blob) = self.receive(added, false).await?;
         let extents = [base.extents(), object.extents()].concat();
-        object.content = namespace::Content::Blobs(self.namespace.redundancy, extents);
+        object.content = namespace::Content::Blobs(self.namespace.redundancy.get(), extents);
         object.etag = object.size().to_string();
         let condition = Condition { sequence: Some(base.sequence), ..Condition::default() };
         self.store(key, object, blob, (Guard::Extends(base.sequence), condition)).await
@@ -193,7 +203,7 @@ impl Client {
         let upload = Upload {
             id: upload_id(id),
             started_ms: self.namespace.now_ms().await?,
-            redundancy: self.namespace.redundancy,
+            redundancy: self.namespace.redundancy.get(),
             algorithm: None,
             full_object: false,
             attributes,
@@ -267,8 +277,8 @@ impl Client {
         let (namespace, name) = (&self.namespace, format!("c{}", self.shared.number()));
         let new = || Bucket { name: name.clone(), ..Bucket::default() };
         namespace.create_bucket(new()).await?;
-        let bucket = &namespace.bucket(&name).await?.ok_or_else(Bucket::missing)?;
-        let (object, blob) = self.receive(self.shared.body(Vec::new()), false).await?;
+        let (namespace, bucket) = &look_up(namespace, &name, "k").await?;
+        let (object, blob) = self.receive(self.shared.body(Vec::new()), self.draw(2) == 0).await?;
         let any = Condition::default();
         let put = namespace.put(bucket, "k", &object, blob.as_ref(), &any, &allow);
         let delete = async {
@@ -300,7 +310,13 @@ impl Client {
 
     async fn find(&self, place: Place) -> Result<Option<Object>> {
         let began = self.now();
-        let found = self.namespace.find(self.source(place)).await?;
+        let found = match place {
+            (key, None) if self.draw(2) == 0 => {
+                let lookup = self.namespace.look_up(&self.bucket.name, KEYS[key], Intent::Read);
+                objects::latest(&lookup.await?.prefetched.unwrap())?
+            }
+            _ => self.namespace.find(self.source(place)).await?,
+        };
         self.note_read(Request::Read(place), began, found.as_ref());
         Ok(found)
     }
@@ -353,14 +369,17 @@ impl Client {
             (namespace::Content::Inline(body.into()), None)
         } else {
             let blob = self.write_blob(&body).await?;
-            (namespace::Content::Blobs(self.namespace.redundancy, vec![blob.extent()]), Some(blob))
+            (
+                namespace::Content::Blobs(self.namespace.redundancy.get(), vec![blob.extent()]),
+                Some(blob),
+            )
         };
         let (modified_ms, attributes) = (self.namespace.now_ms().await?, self.any_attributes());
         Ok((Object { etag, content, modified_ms, attributes, ..Object::default() }, blob))
     }
 
     async fn write_blob(&self, body: &[u8]) -> Result<Written> {
-        let mut writer = self.namespace.chunks.writer(self.namespace.redundancy).await?;
+        let mut writer = self.namespace.chunks.writer(self.namespace.redundancy.get()).await?;
         writer.write(body).await?;
         let blob = writer.finish().await?;
         self.dawdle().await;
@@ -375,7 +394,7 @@ impl Client {
     }
 
     fn any_key(&self) -> usize {
-        self.draw(KEYS.len())
+        if self.draw(2) == 0 { self.key } else { self.draw(KEYS.len()) }
     }
 
     fn any_place(&self) -> Place {

@@ -1,5 +1,6 @@
 //! Tests on nodes in memory. What MySQL answers is checked with real clients, in `e2e/sql`.
 
+mod binlog;
 mod builds;
 mod calls;
 mod changefeeds;
@@ -18,6 +19,7 @@ mod staleness;
 mod statement_events;
 mod templates;
 mod views;
+mod waits;
 mod xa;
 
 use kit::testing::Cluster;

@@ -2,6 +2,7 @@
 
 mod acls;
 mod admin;
+mod broker_settings;
 pub mod cluster;
 mod commits;
 mod configs;
