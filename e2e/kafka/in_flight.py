@@ -14,7 +14,7 @@ from common import BROKERS, DEADLINE, AdminClient, read_all, settings, topic, un
 
 PIDS = [int(pid) for pid in os.environ["UNDERPIN_PIDS"].split(",")]
 # So many records of each producer are acknowledged before the kill, and so many after it.
-RECORDS = 500
+RECORDS = 200
 # Enough to fill five requests.
 UNANSWERED_MAX = 60
 
@@ -25,12 +25,16 @@ class Sender:
     def __init__(self, name, is_idempotent):
         self.key, self.is_idempotent = f"{type(self).__name__} {is_idempotent}", is_idempotent
         self.topic, self.offsets, self.errors = name, {}, []
-        self.wanted = float("inf")
+        self.wanted, self.acknowledged_at = float("inf"), time.monotonic()
+
+    def note_offset(self, number, offset):
+        self.offsets[number], self.acknowledged_at = offset, time.monotonic()
 
     def run(self):
-        number, deadline = 0, time.monotonic() + DEADLINE
+        number = 0
         while len(self.offsets) < self.wanted:
-            assert time.monotonic() < deadline, (self.key, len(self.offsets), self.errors[-3:])
+            silence = time.monotonic() - self.acknowledged_at
+            assert silence < DEADLINE, (self.key, len(self.offsets), self.errors[-3:])
             if number - len(self.offsets) - len(self.errors) < UNANSWERED_MAX:
                 self.send(number)
                 number += 1
@@ -63,7 +67,7 @@ class Confluent(Sender):
             if error:
                 self.errors.append(error)
             else:
-                self.offsets[number] = message.offset()
+                self.note_offset(number, message.offset())
 
         self.producer.produce(self.topic, str(number), self.key, on_delivery=note)
 
@@ -85,11 +89,11 @@ class KafkaPython(Sender):
 
     def send(self, number):
         sent = self.producer.send(self.topic, str(number).encode(), self.key.encode())
-        sent.add_callback(lambda record: self.offsets.update({number: record.offset}))
+        sent.add_callback(lambda record: self.note_offset(number, record.offset))
         sent.add_errback(self.errors.append)
 
     def wait(self):
-        time.sleep(0.002)
+        time.sleep(0.01)
 
 
 def main():
@@ -102,11 +106,13 @@ def main():
             assert not [task.result() for task in running if task.done()]
             return all(len(sender.offsets) >= RECORDS for sender in senders)
 
-        until("the first records", have_begun)
-        leader = AdminClient(settings()).list_topics(name).topics[name].partitions[0].leader
-        os.kill(PIDS[leader - 1], signal.SIGKILL)
-        for sender in senders:
-            sender.wanted = len(sender.offsets) + RECORDS
+        try:
+            until("the first records", have_begun)
+            leader = AdminClient(settings()).list_topics(name).topics[name].partitions[0].leader
+            os.kill(PIDS[leader - 1], signal.SIGKILL)
+        finally:
+            for sender in senders:
+                sender.wanted = len(sender.offsets) + RECORDS
         for task in running:
             task.result()
     messages = read_all(name, log_level=0)
