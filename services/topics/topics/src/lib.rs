@@ -11,6 +11,7 @@
 //! | [`records`] | records, batches and their compression |
 //! | `partition` | producing to a partition and reading it |
 //! | `pipeline` | several batches of one connection in flight to a partition |
+//! | `lent_ids` | the producer ids with which a pipeline numbers batches that have none |
 //! | `sequences` | producers that outlive the deletion of their topic |
 //! | `groups` | consumer groups and their offsets |
 //! | [`sender`] | exactly-once delivery of the messages that wait in rows |
@@ -46,6 +47,7 @@ mod inherited;
 mod janitor;
 mod lag;
 mod lag_history;
+mod lent_ids;
 pub mod outbox;
 mod partition;
 pub mod permissions;

@@ -1,7 +1,7 @@
 //! The entry to the library.
 
 use crate::catalog::CHANGES_NOTICED;
-use crate::pipeline::ids::SpareIds;
+use crate::lent_ids::SpareIds;
 use crate::queue::Queues;
 use crate::quota::Meters;
 use crate::sequences::Beginnings;

@@ -7,7 +7,7 @@ use crate::client::node::{Client, Pin};
 use crate::client::owner::Owner;
 use crate::client::points::{self, Caching};
 use crate::client::timeouts::{self, WhileHeld};
-use crate::client::{commit, snapshots};
+use crate::client::{commit, snapshots, unlocked};
 use crate::layout::feed::gaps::{self, Gap};
 use crate::layout::{self, BUCKET, HolderId, KeyWrite, fits, queue, size};
 use crate::lock::{LockSet, Target};
@@ -17,6 +17,7 @@ use crate::{Committed, Direction, Error, Isolation, KEY_BYTES_MAX, Locked, Mode,
 use crate::{NamedLock, Result, Savepoint, Scan, Snapshot, View, Wait, locked};
 use base::KeyRange;
 use bytes::Bytes;
+use futures_util::future::try_join;
 use handle::Pending;
 use handle::db::Database;
 use std::collections::{BTreeMap, BTreeSet};
@@ -310,6 +311,28 @@ impl Transaction {
             false => Locked::Skipped,
         };
         Ok(are_locked.into_iter().map(result).collect())
+    }
+
+    /// What a key is likely to hold once it is locked. No result may depend on that. It is `None` if
+    /// the key does not seem to exist, if the transaction has locked it, or if the node cannot make a
+    /// good guess.
+    pub async fn guess(&self, key: &Bytes) -> Option<Bytes> {
+        let (Owner { client, seen, .. }, keys) = (&self.0.session, std::slice::from_ref(key));
+        if !unlocked::pays(client, keys)
+            || self.has_locked_key(key)
+            || self.has_written(key).ok()?
+        {
+            return None;
+        }
+        // An idle node has not heard of recent commits, and would often be wrong.
+        let pin = client.reuse_snapshot(client.options.tick() / 10, seen.load(Relaxed))?;
+        // The caller could not decode a row of a newer definition.
+        let holder = self.state().holder.clone();
+        let expected = holder.and_then(|it| it.deferred_catalog_version());
+        if expected.is_some_and(|it| it < pin.snapshot.catalog_version) {
+            return None;
+        }
+        unlocked::read(client, keys, &pin, self.ranges_until(View::Newest)).await?.pop()?
     }
 
     /// Locks all keys of a range, also those that do not exist.
@@ -690,7 +713,7 @@ impl Transaction {
     /// The timestamp up to which a read by key may use cached ranges. Their rows seem to be as new as
     /// the range's read, and must not make [`Transaction::has_read_past`] true for a timestamp that
     /// the transaction asks about. Under READ COMMITTED, that can be any.
-    pub(crate) fn ranges_until(&self, view: View) -> Option<u64> {
+    fn ranges_until(&self, view: View) -> Option<u64> {
         match (view, self.0.isolation) {
             (View::Snapshot, _) => Some(u64::MAX),
             (View::Newest, Isolation::ReadCommitted) => None,
@@ -698,10 +721,17 @@ impl Transaction {
         }
     }
 
-    /// The version of the catalog that its deferred locks expect, until a request has taken them.
-    pub(crate) fn deferred_catalog_version(&self) -> Option<u64> {
-        let holder = self.state().holder.clone();
-        holder?.deferred_catalog_version()
+    /// Reads keys into the cache while a request for their locks is under way.
+    async fn read_beside<T>(
+        &self,
+        keys: &[Bytes],
+        locking: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let client = &self.0.session.client;
+        let pays = unlocked::pays(client, keys) && keys.iter().any(|key| !self.has_locked_key(key));
+        let Some(pin) = pays.then(|| client.pin_newest()).flatten() else { return locking.await };
+        let reading = unlocked::read(client, keys, &pin, self.ranges_until(View::Newest));
+        Ok(Box::pin(try_join(locking, async { Ok(reading.await) })).await?.0)
     }
 
     /// Ends the transaction if the result says so.

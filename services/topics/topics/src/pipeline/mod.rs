@@ -5,8 +5,8 @@
 //! number of a producer: a log that knows the producer takes only the batch that continues its last.
 //!
 //! - An idempotent producer brings its own numbers.
-//! - The batches of any other are numbered here, under an [id](ids) that the node lends to the
-//!   connection. That begins when two of them first overlap. The stored batches do not show it.
+//! - The batches of any other are numbered here, under an [id](crate::lent_ids) that the node lends to
+//!   the connection. That begins when two of them first overlap. The stored batches do not show it.
 //!
 //! A batch that follows others is sent once. If it is not appended, it waits until it is the oldest,
 //! and only the oldest is sent again. A batch goes alone, too, until the log is known to have its
@@ -15,23 +15,19 @@
 //! If the cluster fails a batch, those that have arrived behind it fail too. Their client then sends
 //! them all again in their order, as it does when one of Kafka's brokers loses a partition.
 //!
-//! | file | what it is about |
-//! | --- | --- |
-//! | `queue` | the batches that have not ended, and which of them may go on |
-//! | `ids` | the producer ids that are lent to connections |
+//! `queue` has the batches that have not ended, and decides which of them may go on.
 
-pub(crate) mod ids;
 mod queue;
 #[cfg(test)]
 mod tests;
 
+use crate::lent_ids::Loan;
 use crate::records::Batch;
 use crate::{Error, Partition, Result, sequences};
 use base::ClusterVersion;
 use futures_util::FutureExt;
 use handle::db::log::{Append, Appended, LogError, Producer};
 use handle::{db, locked};
-use ids::Loan;
 use kit::resources::memory;
 use queue::{Acknowledged, Numbering, Position, Queue, Sending, Stage};
 use std::pin::pin;
@@ -179,7 +175,7 @@ impl Turn {
             // The previous release would count a lent id among the producers that it has forgotten.
             None if has_overlapped && version >= ClusterVersion::V0_5 => {
                 // A new epoch also refuses an earlier batch whose outcome is unknown, if that is late.
-                let producer = Some(ids::next_epoch(&mut locked(&self.shared.loan), partition));
+                let producer = Some(next_epoch(&mut locked(&self.shared.loan), partition));
                 (partition.send(&Append { producer, ..append }).await?, producer)
             }
             own => {
@@ -226,6 +222,11 @@ fn numbering(partition: &Partition, append: &Append) -> Numbering {
     append
         .producer
         .map_or(Numbering::Lent, |by| in_log(by).map_or(Numbering::Unknown, Numbering::Own))
+}
+
+fn next_epoch(loan: &mut Option<Loan>, partition: &Partition) -> Producer {
+    let topics = partition.topics();
+    topics.0.spare_ids.next_epoch(loan, partition.id(), topics.database())
 }
 
 fn not_done(why: &str) -> Error {

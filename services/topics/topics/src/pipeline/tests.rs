@@ -124,10 +124,10 @@ async fn a_failure_reaches_the_batches_behind_it_and_not_their_retries() {
 async fn the_next_connection_gets_a_lent_id_with_a_higher_epoch() {
     let Fixture { partition, .. } = Fixture::new(false).await;
     let (mut one, mut other) = (None, None);
-    let first = ids::next_epoch(&mut one, &partition);
-    assert_ne!(ids::next_epoch(&mut other, &partition).id, first.id);
+    let first = next_epoch(&mut one, &partition);
+    assert_ne!(next_epoch(&mut other, &partition).id, first.id);
     drop(one);
-    let again = ids::next_epoch(&mut None, &partition);
+    let again = next_epoch(&mut None, &partition);
     assert_eq!((again.id, again.epoch), (first.id, first.epoch + 1));
 }
 
