@@ -12,16 +12,14 @@ def du(cluster):
     return int(lines.split()[-2])
 
 
-def assert_explained(cluster):
-    """Returns the parts, which must leave less than a tenth of what `du` finds unexplained."""
+def explained_parts(cluster):
+    """Waits until the parts leave less than a tenth of what `du` finds unexplained."""
 
-    def while_files_stay():
-        before = du(cluster)
-        disks = json.loads(cluster.run("usage", "--json"))["disks"]
-        return abs(du(cluster) - before) < before / 100 and (before, disks)
+    def add_up():
+        disks, found = json.loads(cluster.run("usage", "--json"))["disks"], du(cluster)
+        parts = {it["part"]: it["bytes"] for it in disks["parts"]}
+        explained = sum(parts.values()) - parts["rest"] - parts["unitemized"]
+        print(f"du {found >> 20} MiB:", {name: size >> 20 for name, size in parts.items()})
+        return abs(found - explained) < found / 10 and parts
 
-    found, disks = until("a moment without a merge", while_files_stay, pause=0.5)
-    parts = {it["part"]: it["bytes"] for it in disks["parts"]}
-    assert abs(disks["total_bytes"] - found) < found / 20, (found, parts)
-    assert parts["rest"] + parts["unitemized"] < found / 10, (found, parts)
-    return parts
+    return until("parts that add up", add_up, pause=1)

@@ -4,7 +4,7 @@ import base64
 import json
 import re
 
-from disks import assert_explained
+from disks import explained_parts
 from servers import Cluster, until
 
 
@@ -82,7 +82,7 @@ def test_every_kind_has_its_size_and_a_user_sees_only_its_own(tmp_path):
         assert re.search(r"^sql-table +39\.\d KiB +shop\.orders$", shown, re.M), shown
         assert "what one replica stores" in shown
         assert re.search(r"^log +[\d.]+ MiB +\d+ % +the write-ahead logs", shown, re.M), shown
-        parts = assert_explained(cluster)
+        parts = explained_parts(cluster)
         assert 2_000_000 < parts["files"] < 2_100_000 and parts["replicas"] > 4_000_000
         answer = json.loads(cluster.run("usage", "topic", "--json"))
         assert [it["name"] for it in answer["items"]] == ["clicks", "audit"]

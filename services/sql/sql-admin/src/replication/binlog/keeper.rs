@@ -119,7 +119,7 @@ impl Keeper {
     async fn make_room(&mut self, survey: &Survey) -> Result<Option<u64>> {
         let (engine, bytes) = (Arc::clone(&self.engine), survey.extent.bytes());
         let Some(room) = survey.room else { return Ok(None) };
-        let due = self.cuts.due(&room, engine.store.database().now());
+        let due = self.cuts.due(&room, survey.extent.end.offset, engine.store.database().now());
         if due == 0 || bytes <= room.harmless {
             return Ok(None);
         }

@@ -26,6 +26,8 @@ pub struct Cuts {
     pending: u64,
     since: Duration,
     last_shortage: u64,
+    /// The offset at which the binlog ended at that time.
+    last_end: u64,
 }
 
 impl Room {
@@ -56,14 +58,17 @@ impl Room {
 /// A disk with less free space is about to be full. A node refuses writes below 768 MiB, or below half
 /// the size of its tables, which is less than a third of a small disk.
 fn floor(disk: &DiskSpace) -> u64 {
-    (disk.size / 20).clamp(3 << 29, 8 << 30).min(disk.size / 5 * 2)
+    (disk.size / 20).clamp(3 << 29, 8 << 30).min(disk.size / 2)
 }
 
 impl Cuts {
-    /// How many more bytes must go now.
-    pub fn due(&mut self, room: &Room, now: Duration) -> u64 {
+    /// How many more bytes must go, now that the binlog ends at an offset.
+    pub fn due(&mut self, room: &Room, end: u64, now: Duration) -> u64 {
         let shortage = room.spare.min(0).unsigned_abs();
-        let freed = std::mem::replace(&mut self.last_shortage, shortage).saturating_sub(shortage);
+        // New transactions take freed space at once, so the shortage alone would not show it.
+        let freed =
+            (self.last_shortage + end.saturating_sub(self.last_end)).saturating_sub(shortage);
+        (self.last_shortage, self.last_end) = (shortage, end);
         self.pending = self.pending.saturating_sub(freed);
         if shortage == 0 || self.pending == 0 || now >= self.since + SETTLE {
             (self.pending, self.since) = (0, now);
@@ -100,14 +105,17 @@ mod tests {
     #[test]
     fn a_shortage_is_answered_once_while_its_space_is_being_freed() {
         let mut cuts = Cuts::default();
-        let mut cut = |free, seconds| {
-            let bytes = cuts.due(&room(&[free; 3]), Duration::from_secs(seconds));
+        let mut cut = |free, end: u64, seconds| {
+            let bytes = cuts.due(&room(&[free; 3]), end * MIB, Duration::from_secs(seconds));
             cuts.note(bytes);
             bytes / MIB
         };
-        assert_eq!([cut(1_536, 0), cut(1_500, 5), cut(1_500, 10)], [0, 36 + 96, 0]);
+        assert_eq!([cut(1_536, 0, 0), cut(1_500, 36, 5), cut(1_500, 36, 10)], [0, 36 + 96, 0]);
         // Writes go on, and then the space stays in use for a minute.
-        assert_eq!([cut(1_300, 15), cut(1_300, 20), cut(1_300, 65)], [200, 0, 236 + 96]);
-        assert_eq!([cut(1_700, 70), cut(1_530, 75)], [0, 6 + 96]);
+        let later = [cut(1_300, 236, 15), cut(1_300, 236, 20), cut(1_300, 236, 65)];
+        assert_eq!(later, [200, 0, 236 + 96]);
+        // The space is freed, and new transactions take it.
+        assert_eq!(cut(1_300, 536, 70), 300);
+        assert_eq!([cut(1_700, 536, 75), cut(1_530, 706, 80)], [0, 6 + 96]);
     }
 }
