@@ -181,7 +181,7 @@ fn of_feed(error: sql_store::Error, transaction: u64) -> Error {
     let sql_store::Error::Trimmed { first } = error else { return store_error(error) };
     let message = format!(
         "It needs transaction {transaction}, and the binlog begins with {first}. Create the \
-         changefeed again, and consider raising sql.binlog_retention_hours"
+         changefeed again, and consider raising sql.binlog_retention_hours or sql.binlog_bytes_max"
     );
     Error::new(1236, message)
 }

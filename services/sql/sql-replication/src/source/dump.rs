@@ -397,7 +397,7 @@ fn of_feed(error: sql_store::Error) -> Error {
 fn purged() -> Error {
     fatal(
         "Cannot replicate because the source purged required binary logs. Copy its data to the \
-         replica again, and consider raising sql.binlog_retention_hours",
+         replica again, and consider raising sql.binlog_retention_hours or sql.binlog_bytes_max",
     )
 }
 

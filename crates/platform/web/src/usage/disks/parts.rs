@@ -46,7 +46,7 @@ pub fn explain<'a>(stored: &Stored, nodes: impl Iterator<Item = &'a NodeBytes>) 
         part("unitemized", unitemized, "nodes that report only their total"),
     ];
     let rest = sum(|it| it.total).saturating_sub(parts.iter().map(|it| it.bytes).sum());
-    parts.push(part("rest", rest, "what none of these explains"));
+    parts.push(part("rest", rest, "what none of these explains, such as new deletes"));
     parts
 }
 
