@@ -68,7 +68,10 @@ impl Volume {
     /// Runs a sync of the write-ahead log at once. If it is large, bulk work waits for it.
     pub fn sync_now(&self, bytes: u64, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         if bytes < PIECE_BYTES_MIN {
-            return sync();
+            let started = Instant::now();
+            sync()?;
+            locked(&self.state).size.observe_small(started.elapsed());
+            return Ok(());
         }
         let mut state = locked(&self.state);
         state.running_bytes += bytes;

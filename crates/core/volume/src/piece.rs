@@ -51,6 +51,13 @@ impl PieceSize {
         2 * self.bytes
     }
 
+    /// Notes a small sync of the log. It may have waited for a piece, so it is only an upper bound.
+    pub fn observe_small(&mut self, took: Duration) {
+        if took < self.latency {
+            self.latency = self.latency.div_f64(STEP).max(LATENCY_MIN);
+        }
+    }
+
     /// Notes a sync that had the volume to itself when it began.
     pub fn observe(&mut self, bytes: u64, took: Duration) {
         self.observed += 1;
@@ -58,8 +65,10 @@ impl PieceSize {
         let target = TARGET_MIN.max(self.latency * LATENCIES);
         let expected = self.latency + (target - self.latency).mul_f64(pieces);
         let is_slow = took > expected;
+        // If a part of a piece takes longer than the whole should, the piece is far too large.
+        let is_about_size = pieces >= 0.5 || (bytes > PIECE_BYTES_MIN && took > target);
         let has_more_latency = match pieces {
-            ..0.5 => Some(is_slow),
+            _ if !is_about_size => Some(is_slow),
             _ if is_slow && self.bytes == PIECE_BYTES_MIN => Some(true),
             1.5.. => Some(!is_slow),
             _ => None,
@@ -68,7 +77,7 @@ impl PieceSize {
             let step = if has_more { STEP } else { STEP.recip() };
             self.latency = self.latency.mul_f64(step).clamp(LATENCY_MIN, LATENCY_MAX);
         }
-        if pieces >= 0.5 {
+        if is_about_size {
             // A volume that has become much slower, or is much faster, is followed in fewer steps.
             let is_far = took > 2 * expected || 2 * took < expected;
             let step = if is_far { STEP.powi(3) } else { STEP };
@@ -134,5 +143,26 @@ mod tests {
         volume(1_000.0).run(size, 200);
         volume(25.0).run(size, 15);
         assert!(volume(25.0).run(size, 20).0 < 6.0);
+    }
+
+    #[test]
+    fn slow_syncs_of_less_than_a_piece_are_not_taken_for_latency() {
+        let volume =
+            |mib_per_second| Model { latency_ms: 1.0, mib_per_second, overlaps: true, unit: 1 };
+        let size = &mut PieceSize::default();
+        volume(1_000.0).run(size, 200);
+        for _ in 0..40 {
+            size.observe(256 << 10, Duration::from_millis(10));
+        }
+        assert!(volume(25.0).run(size, 20).0 < 6.0);
+    }
+
+    #[test]
+    fn the_log_corrects_a_latency_that_is_too_high() {
+        let mut size = PieceSize { latency: LATENCY_MAX, ..PieceSize::default() };
+        for took_ms in [1, 50].repeat(30) {
+            size.observe_small(Duration::from_millis(took_ms));
+        }
+        assert!(size.latency <= Duration::from_millis(1), "{size:?}");
     }
 }
