@@ -44,7 +44,7 @@ pub struct Disturbed {
     pub latency: Latency,
     /// The errors that `SET`s got. Each was sent again.
     pub errors: u64,
-    /// The elections that were won in any shard, which includes leaders that were changed on purpose.
+    /// The elections in any shard, without those in which a leader handed over.
     pub elections: u64,
     /// The MiB of records, objects, tables, backup or keys that the work did in a second.
     pub mib_per_s: f64,
@@ -265,7 +265,7 @@ impl BusyCluster<'_> {
             })
         };
         let mut clients = Vec::from_iter(connections.into_iter().enumerate().map(client));
-        let elections = || self.nodes.total("underpin_elections_won_total");
+        let elections = || self.nodes.total("underpin_elections_unplanned_total");
         let elections_before = elections()?;
         let rates = || {
             let (started, before) = (Instant::now(), volumes.usage()?.bytes);

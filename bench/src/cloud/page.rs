@@ -157,7 +157,8 @@ fn conditions(system: System) -> String {
     };
     match system {
         System::Underpin => format!(
-            "{}, with default settings and `{MEMORY}`. Files have three copies.",
+            "{}, with default settings and `{MEMORY}`. Files have three copies. Before SQL is \
+             measured, it runs until no leader changes any more.",
             first_line(place::underpin())
         ),
         System::ZooKeeper => format!("{}. A `SET` is `setData`.", Subject::ZooKeeper.description()),

@@ -16,11 +16,14 @@ use crate::zones::{Site, Speed, ZONES, Zones};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use underpin_e2e::cluster::Cluster;
+use underpin_e2e::wait;
 
 /// ZooKeeper compiles its code while it runs.
 const ZOOKEEPER_WARM_UP: Duration = Duration::from_secs(10);
+/// The leaders count as settled once none has changed for so long.
+const SETTLED: Duration = Duration::from_secs(9);
 
 /// What one line of requests has shown on one system.
 #[derive(Clone, Copy, Debug)]
@@ -96,7 +99,13 @@ impl Turn<'_> {
                 Some(_) => Api::S3(nodes.files.key.clone()),
             };
             let addresses = listener.map_or(nodes.servers().addresses(), |it| nodes.addresses(it));
-            self.prepare_and_run(System::Underpin, &Target { addresses, api }, lines)?;
+            let target = Target { addresses, api };
+            self.zones.volumes.release()?;
+            target.prepare()?;
+            if listener == Some(Listener::MySql) {
+                settle_leaders(&nodes, &target, lines[0])?;
+            }
+            self.run(System::Underpin, &target, lines)?;
         }
         Ok(())
     }
@@ -149,4 +158,17 @@ impl Turn<'_> {
         }
         Ok(())
     }
+}
+
+/// Runs a line until SQL's manager has the leaders of its commits, which a new cluster moves at first.
+fn settle_leaders(nodes: &Nodes, target: &Target, line: Requests) -> io::Result<()> {
+    let (started, elections) = (Instant::now(), || nodes.total("underpin_elections_won_total"));
+    while started.elapsed() < wait::READY {
+        let before = elections()?;
+        target.run(line, SETTLED)?;
+        if elections()? == before {
+            return Ok(());
+        }
+    }
+    Err(io::Error::other("the leaders have kept changing for a minute"))
 }

@@ -212,6 +212,8 @@ pub struct Metrics {
     pub compaction: Histogram,
     /// Times that a replica here became its shard's leader.
     pub elections_won: Counter,
+    /// Those of them in which no leader had handed over.
+    pub elections_unplanned: Counter,
 }
 
 #[cfg(test)]

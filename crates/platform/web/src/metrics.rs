@@ -163,6 +163,12 @@ impl Page {
             &[("node", node)],
             metrics.elections_won.get(),
         );
+        self.counter(
+            "underpin_elections_unplanned_total",
+            "Those elections that filled the place of a missing leader, which had not handed over.",
+            &[("node", node)],
+            metrics.elections_unplanned.get(),
+        );
     }
 
     fn disk_space(&mut self, node: &str, space: usage::DiskSpace) {

@@ -547,6 +547,9 @@ impl Replica {
     fn role_changed(&mut self, core: &mut Core, role: raft::Role, leader: Option<ReplicaId>) {
         let before = (self.member.role, self.member.leader);
         self.member.role = role;
+        if role == raft::Role::Candidate {
+            self.member.campaigned_unasked = before.0 == raft::Role::PreCandidate;
+        }
         self.member.leader = leader.and_then(|replica| self.member.node_of(replica));
         let Parts { mut cx, writer, .. } = self.parts(core);
         writer.role_changed(&mut cx);

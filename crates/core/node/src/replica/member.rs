@@ -19,6 +19,8 @@ pub(crate) struct Member {
     pub(super) leader_commit: Index,
     /// The commit index when this replica first heard from a leader or became one.
     pub(super) first_commit: Option<Index>,
+    /// Whether its last campaign began with a pre-vote, which means that no leader had asked for it.
+    pub(super) campaigned_unasked: bool,
     /// If it has refused entries or a snapshot for lack of room, and not caught up since.
     pub(super) refusals: Option<Refusals>,
     /// The nodes of the replicas that have sent messages.
@@ -43,6 +45,7 @@ impl Member {
             committed,
             leader_commit: Index(0),
             first_commit: None,
+            campaigned_unasked: false,
             refusals: None,
             spoke: BTreeMap::new(),
         }

@@ -20,6 +20,8 @@ pub struct Observed {
     pub replica: ReplicaId,
     /// Whether the replica here leads.
     pub leads: bool,
+    /// Whether it last campaigned for lack of a leader, and not because the leader had asked it to.
+    pub campaigned_unasked: bool,
     /// Raft's term.
     pub term: Term,
     /// The highest index known to be committed.
@@ -41,6 +43,7 @@ pub(crate) fn observe(replica: &Replica) -> Observed {
         shard: replica.id,
         replica: replica.data.descriptor.replica,
         leads: replica.leads(),
+        campaigned_unasked: replica.member.campaigned_unasked,
         term: replica.member.raft.term(),
         commit: replica.member.committed,
         applied: replica.applied(),

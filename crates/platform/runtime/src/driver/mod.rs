@@ -649,9 +649,14 @@ impl Core {
 
     fn count_elections(&mut self, metrics: &Metrics) {
         let node = self.node.lock();
-        let led = node.observe().filter(|shard| shard.leads);
-        let led: BTreeSet<(ShardId, Term)> = led.map(|shard| (shard.shard, shard.term)).collect();
-        metrics.elections_won.add(led.difference(&self.led).count() as u64);
+        let mut led = BTreeSet::new();
+        for shard in node.observe().filter(|shard| shard.leads) {
+            led.insert((shard.shard, shard.term));
+            if !self.led.contains(&(shard.shard, shard.term)) {
+                metrics.elections_won.add(1);
+                metrics.elections_unplanned.add(u64::from(shard.campaigned_unasked));
+            }
+        }
         self.led = led;
     }
 }
