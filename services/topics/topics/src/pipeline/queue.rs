@@ -173,7 +173,7 @@ impl Queue {
     /// newer ones, which may be its client's retries.
     pub fn abandon_behind(&mut self, number: u64) {
         if !self.is_abandoned(number) {
-            let earlier = Some(self.abandoned.start).filter(|_| self.first < self.abandoned.end);
+            let earlier = (self.first < self.abandoned.end).then_some(self.abandoned.start);
             self.abandoned = earlier.unwrap_or(number).min(number)..self.end();
             self.wake();
         }
