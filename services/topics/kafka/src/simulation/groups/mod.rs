@@ -41,6 +41,8 @@ const PARTITIONS: i32 = 6;
 const GROUP: &str = "billing";
 /// How long the faults last in the simulator.
 const SECONDS: u64 = 20;
+/// How many seeds are added at most, until a rare event has happened.
+const FURTHER_SEEDS_MAX: u64 = 200;
 
 type Explorer = fn(u64, &History) -> Option<String>;
 
@@ -68,25 +70,26 @@ fn in_memory(seed: u64, history: &History) -> Option<String> {
     result.err()
 }
 
-fn explore(explorer: Explorer, seeds: u64) -> Counts {
+/// Runs so many seeds, and further ones until each of the `expected` events has happened.
+fn explore(explorer: Explorer, seeds: u64, expected: &[&str]) {
     let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let (first, seeds) = (setting("UNDERPIN_FIRST_SEED", 1), setting("UNDERPIN_SEEDS", seeds));
-    let mut counts = Counts::new();
-    for seed in first..first + seeds {
-        let history = History::default();
+    let (mut counts, mut done) = (Counts::new(), 0);
+    while done < seeds || !expected.iter().all(|what| counts.contains_key(what)) {
+        assert!(done < seeds + FURTHER_SEEDS_MAX, "not all of {expected:?} happened: {counts:?}");
+        let (seed, history) = (first + done, History::default());
         assert_eq!(explorer(seed, &history), None, "seed {seed}");
         history.counts().into_iter().for_each(|(what, n)| *counts.entry(what).or_default() += n);
+        done += 1;
     }
-    println!("{seeds} clusters: {counts:?}");
-    counts
+    println!("{done} clusters: {counts:?}");
 }
 
 #[test]
 fn a_group_is_safe_and_converges_while_brokers_and_members_fail() {
     // The zoo runs no deep tests, and hunts its mutants with more seeds than the gate has time for.
     let seeds = if std::env::var_os("UNDERPIN_ZOO").is_some() { 55 } else { 28 };
-    let counts = explore(in_memory, seeds);
-    for what in [
+    let expected = [
         "acknowledged commits",
         "refused commits",
         "committed transactions",
@@ -96,22 +99,20 @@ fn a_group_is_safe_and_converges_while_brokers_and_members_fail() {
         "fenced instances",
         "changes of owner",
         "changes of protocol",
-    ] {
-        assert!(counts.contains_key(what), "there were no {what}: {counts:?}");
-    }
+    ];
+    explore(in_memory, seeds, &expected);
 }
 
 #[test]
 fn a_group_is_safe_and_converges_while_the_database_fails_too() {
-    let counts = explore(on_shards, 2);
-    assert!(counts.contains_key("acknowledged commits"), "{counts:?}");
+    explore(on_shards, 2, &["acknowledged commits"]);
 }
 
 #[test]
 #[ignore = "deep tier"]
 fn deep_a_group_is_safe_and_converges_in_many_clusters() {
-    explore(on_shards, 100);
-    explore(in_memory, 1_000);
+    explore(on_shards, 100, &[]);
+    explore(in_memory, 1_000, &[]);
 }
 
 #[test]
