@@ -170,6 +170,8 @@ fn a_new_cluster_is_finalized_at_once_and_one_of_the_previous_version_is_not() {
     let mut cluster = Servers::formatted(1);
     cluster.start_with_setting(0, MANUAL);
     cluster::ready(&cluster);
+    // A cluster that stops before its node has registered is still a new one.
+    cluster::registered(&cluster);
     await_directory_format(&cluster, 3);
     stop(&mut cluster, 0);
     let cluster = cluster.started();
