@@ -45,7 +45,7 @@ def fill(cluster):
         for key in range(4):
             cluster.redis(bucket).set(key, "x" * 5_000)
     return {
-        ("sql-binlog", None, "binlog"): 47_500,
+        ("sql-binlog", None, "binlog"): sum(it[1] for it in cluster.sql("SHOW BINARY LOGS")),
         ("sql-database", None, "shop"): 45_000,
         ("sql-database", None, "bare"): 0,
         ("sql-table", "shop", "orders"): 40_000,
