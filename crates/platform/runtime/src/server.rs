@@ -194,8 +194,7 @@ pub fn start_opened(
         client_address: options.client_address,
         version: options.version,
     };
-    let wait = if can_roll_back { ROLLBACK_TIME } else { Duration::ZERO };
-    let finalize_after = options.node.finalize_after.map(|own| own.max(wait));
+    let finalize_after = if can_roll_back { ROLLBACK_TIME } else { Duration::ZERO };
     let core = Node::new(node::Options { finalize_after, ..options.node }, boot, clock.now())
         .map_err(bad)?;
     let core = Arc::new(SharedNode::new(core, Arc::clone(&tables), clock));

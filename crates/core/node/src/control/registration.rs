@@ -56,11 +56,10 @@ fn agrees_to_finalize(cx: &Context) -> bool {
     let has_agreed = |own: &NodeRecord| own.apply_level == ClusterVersion::LATEST.level();
     // While the log is replayed, an old cluster has no level yet either.
     let is_new_cluster = map.apply_level == 0 && cx.store.replicas[&META].is_caught_up();
-    core.options.finalize_after.is_some_and(|wait| {
-        core.boot.started + wait <= core.now.mono
+    core.options.finalizes
+        && (core.boot.started + core.options.finalize_after <= core.now.mono
             || is_new_cluster
-            || map.nodes.get(&core.me).is_some_and(has_agreed)
-    })
+            || map.nodes.get(&core.me).is_some_and(has_agreed))
 }
 
 fn own_record(core: &Core, version: ClusterVersion) -> NodeRecord {

@@ -83,9 +83,11 @@ pub struct Options {
     /// Small neighboring shards are merged when both have had few requests for so long. Default one
     /// hour, so that shards which were split ahead of a load are still there when it comes.
     pub merge_after: Option<Duration>,
-    /// How long after its start this node agrees to finalize an upgrade; `None` leaves that to an
-    /// operator. Default: at once. A server waits a day if it comes from the previous release.
-    pub finalize_after: Option<Duration>,
+    /// Whether this node agrees to finalize an upgrade without an operator. Default true.
+    pub finalizes: bool,
+    /// How long after its start it does so. Default: at once. A server waits a day if it comes from
+    /// the previous release.
+    pub finalize_after: Duration,
     /// The index gets its second level when the buckets have more shards than this. Default 1,024,
     /// whose entries take each node less than a MiB and need no lookups.
     pub root_ranges_max: usize,
@@ -136,7 +138,8 @@ impl Default for Options {
             catch_up_bytes_max: 256 << 20,
             move_bytes_per_second: 32 << 20,
             merge_after: Some(Duration::from_secs(3_600)),
-            finalize_after: Some(Duration::ZERO),
+            finalizes: true,
+            finalize_after: Duration::ZERO,
             root_ranges_max: 1_024,
             meta_split_bytes: 64 << 20,
             cached_ranges_max: 16_384,

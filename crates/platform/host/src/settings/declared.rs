@@ -186,8 +186,7 @@ pub fn tune(settings: &Settings, options: &mut node::Options) {
     options.root_ranges_max = size(&storage, "root_shards");
     let channels = settings.section("pubsub").list("multicast_channels");
     options.multicast_channels = channels.into_iter().map(Into::into).collect();
-    let is_automatic = settings.section("upgrade").is("finalize", "automatic");
-    options.finalize_after = node::Options::default().finalize_after.filter(|_| is_automatic);
+    options.finalizes = settings.section("upgrade").is("finalize", "automatic");
 }
 
 /// What the gateways obey. See [`keyspace_events`] for `has_events`.
