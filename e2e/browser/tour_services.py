@@ -13,9 +13,9 @@ import shop
 from page import BASE, HOSTILE, agree, count, fill, visit
 
 
-def column(browser, head):
+def column(browser, head, rows="tr"):
     script = "return [...document.querySelectorAll(arguments[0])].map((it) => it.innerText)"
-    return browser.js(script, f"main td[data-head='{head}']")
+    return browser.js(script, f"main {rows} td[data-head='{head}']")
 
 
 def confirm(browser, name, within="//main"):

@@ -132,9 +132,11 @@ def sizes(browser):
     sql("CREATE DATABASE sized; CREATE TABLE sized.t AS SELECT REPEAT('x', 50000) AS b")
     browser.until("the row", lambda: measured()[0]["bytes"] > 50_000)
     own = kib(measured()[0]["bytes"])
+    # The view of sizes also has a table of the disks' parts.
+    rows = "tr:not(:has([data-head='part']))"
     for part in ["sql?filter=sized", "sql?database=sized", "usage?kind=sql-table&filter=sized"]:
         visit(browser, part)
-        browser.until(f"the size in {part}", lambda: column(browser, "size") == [own])
+        browser.until(f"the size in {part}", lambda: column(browser, "size", rows) == [own])
     visit(browser, "")
     browser.sees(kib(sum(it["bytes"] for it in measured())), ".card[href='#/sql']")
 
