@@ -36,8 +36,13 @@ pub const SERVICE: Service = Service {
                 "The size of the cache of index and table ranges that queries have read. If unset, it is",
                 "1/16 of `storage.memory_bytes`.",
             ]),
-        Setting::number(BINLOG_RETENTION, 0, 87_600, "168").aliases(&[Alias::mysql("binlog_expire_logs_seconds").multiplied_by(3_600).zero_is_unlimited()]).about(&[
-                "How long the binlog keeps a transaction for replicas and change-capture tools.",
+        Setting::number(BINLOG_RETENTION, 0, 87_600, "168")
+            .aliases(&[
+                Alias::mysql("binlog_expire_logs_seconds").multiplied_by(3_600).zero_is_unlimited()
+            ])
+            .about(&[
+                "How long the binlog keeps a transaction for replicas and change-capture tools. With",
+                "0, it keeps none.",
             ]),
         Setting::bytes(BINLOG_BYTES_MAX, 0, 1 << 50, "0").about(&[
             "The size above which the binlog drops its oldest transactions. With 0, it does that only",

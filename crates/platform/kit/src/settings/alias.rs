@@ -92,6 +92,8 @@ impl Alias {
     /// A value as the protocol shows it.
     pub fn show(&self, value: &Value) -> String {
         match (self.form, value) {
+            // The protocol's 0 would say the opposite.
+            (_, Value::Number(0)) if self.is_zero_unlimited => "1".into(),
             (Form::Multiplied(factor), Value::Number(it)) => it.saturating_mul(factor).to_string(),
             (Form::Divided(divisor), Value::Number(it)) => (it / divisor).to_string(),
             (Form::Boolean, Value::Text(word)) => (word == "yes").to_string(),
