@@ -92,11 +92,15 @@ def test_a_logout_holds_on_all_nodes_and_after_restarts(make):
 
     stream = watch(cluster, ended)
     cluster.stop(2)
-    assert ask(cluster.ports["http"] + 1, "DELETE /v1/session", ended)[0] == 200
+    logout = ask(cluster.ports["http"] + 1, "DELETE /v1/session", ended)
+    assert logout[0] == 200
     assert status(ended, 1) == 401
     assert_ends_without_data(stream)
     cluster.start(nodes=[2])
     until("the other session", lambda: status(other, 2) == 200)
+    # The write can fail with the node that was killed, and is then repeated in the background.
+    if not json.loads(logout[1])["stored"]:
+        until("the late logout", lambda: status(ended, 2) == 401)
     assert [(status(ended, it), status(other, it)) for it in range(3)] == [(401, 200)] * 3
 
 
