@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import os
 import subprocess
 import threading
@@ -119,9 +120,14 @@ def await_problem(cluster, *texts):
     return until(f"{texts} in the status", shown, pause=0.5)
 
 
-def await_no_problem(cluster):
+def await_no_problem(cluster, but=None):
+    """`but` begins the only problem that may be left."""
+
     def is_green():
         said = status(cluster)
+        if but and but in said:
+            found = json.loads(underpin("status", "-o", "json", *cluster.flags, code=None))
+            return "\nsql " in said and all(it["what"].startswith(but) for it in found["problems"])
         return said.startswith("All is well") and "\nsql " in said
 
     until("a status without problems", is_green, pause=0.5)

@@ -195,6 +195,7 @@ def test_full_disks(tmp_path, cause):
                 (disk / "foreign").unlink()
             services.await_writes()
             print(f"{cause}: all services write {time.monotonic() - began:.1f} s later")
-            await_no_problem(cluster)
+            # The status tells for an hour that the binlog has made room.
+            await_no_problem(cluster, but="the binlog dropped its oldest part")
             # A snapshot can fill the smallest disk again, until the dropped rows are collected.
             until("room on n1", lambda: metric(cluster, "underpin_disk_full") == 0)
