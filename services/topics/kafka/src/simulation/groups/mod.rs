@@ -71,7 +71,7 @@ fn in_memory(seed: u64, history: &History) -> Option<String> {
 }
 
 /// Runs so many seeds, and further ones until each of the `expected` events has happened.
-fn explore(explorer: Explorer, seeds: u64, expected: &[&str]) {
+fn explore(explorer: Explorer, seeds: u64, expected: &[&str]) -> Counts {
     let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let (first, seeds) = (setting("UNDERPIN_FIRST_SEED", 1), setting("UNDERPIN_SEEDS", seeds));
     let (mut counts, mut done) = (Counts::new(), 0);
@@ -83,6 +83,7 @@ fn explore(explorer: Explorer, seeds: u64, expected: &[&str]) {
         done += 1;
     }
     println!("{done} clusters: {counts:?}");
+    counts
 }
 
 #[test]
@@ -105,7 +106,8 @@ fn a_group_is_safe_and_converges_while_brokers_and_members_fail() {
 
 #[test]
 fn a_group_is_safe_and_converges_while_the_database_fails_too() {
-    explore(on_shards, 2, &["acknowledged commits"]);
+    let counts = explore(on_shards, 2, &[]);
+    assert!(counts.contains_key("acknowledged commits"), "{counts:?}");
 }
 
 #[test]
