@@ -114,7 +114,7 @@ def test_the_protocols_are_views_of_one_store(tmp_path):
         cluster.sql("SET GLOBAL binlog_expire_logs_seconds = 0")
         assert values(cluster, RETENTION) == {(87600, "cluster"): [1]}, "0 is for ever in MySQL"
         cluster.run("config", "set", RETENTION, "0")
-        assert binlog_seconds(cluster) == 1, "so no retention must not read as 0"
+        assert binlog_seconds(cluster) == 1, "MySQL's 0 would mean that nothing expires"
         cluster.sql("SET GLOBAL binlog_expire_logs_seconds = DEFAULT")
         assert values(cluster, RETENTION) == {(168, "default"): [1]}
         cluster.redis().config_set("timeout", 600)
